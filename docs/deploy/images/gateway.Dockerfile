@@ -12,6 +12,7 @@ COPY identity/ identity/
 COPY routing/ routing/
 COPY sinks/ sinks/
 COPY stores/ stores/
+COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/
 COPY admin/ admin/
 COPY bench/ bench/
