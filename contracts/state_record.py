@@ -1,12 +1,13 @@
-"""Records of `tbmq.sys.state` (compacted): what each part of a cluster says of itself, every few seconds.
+"""Records of `tbmq.sys.state` (compacted): the status that each component reports every few seconds.
 
-Key = `gateway/<node>` or `router`, value = JSON. Who has not said anything for a few of its intervals is
-silent; who ends in order says so. A tombstone takes a part off the list.
+Key = `gateway/<node>`, `router` or `sink/<name>`, value = JSON. A component that misses a few intervals is
+unresponsive; one that shuts down cleanly reports that. A tombstone removes a component from the list. Readers skip
+keys and fields that they do not know.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from math import ceil
 
@@ -17,10 +18,28 @@ from contracts.kafka_topics import validate_node
 
 ROUTER_KEY = b"router"
 _GATEWAY = "gateway/"
+_SINK = "sink/"
 _INTERVALS = 3
 """So many intervals without a record mean that a part is silent,"""
 _LENIENCE_SECONDS = 3.0
 """and that much more: Kafka, and whoever reads, may be slow."""
+
+
+@dataclass(frozen=True, slots=True)
+class FailingCheck:
+    """A health check that fails."""
+
+    name: str
+    """As in `/health/ready`."""
+    reason: str
+    """One line for operators, without secrets."""
+    since_ms: int
+    """When it began to fail, by the component's clock."""
+
+
+def failing_checks(failing: Iterable[tuple[str, str, int]]) -> tuple[FailingCheck, ...]:
+    """Convert the result of `telemetry.health.Health.failing` for a state record."""
+    return tuple(FailingCheck(*check) for check in failing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +123,7 @@ class GatewayState:
     """By group; that of all others stands under the empty name."""
     counters: Mapping[str, int] = field(default_factory=dict)
     """As in `tbmq.sys.historical.data`."""
+    failing: tuple[FailingCheck, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +160,26 @@ class RouterState:
     """Distinct shapes of filters in the plan."""
     routed: tuple[int, ...] = ()
     """For each partition of `tbmq.msg.all`: all before this offset is routed; how far beyond, gateways know."""
+    failing: tuple[FailingCheck, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SinkState:
+    """A sink. Sinks that share a process report separately."""
+
+    name: str
+    at_ms: int
+    interval_s: float
+    started_at_ms: int
+    state: str
+    """`starting`, `running`, `failed` or `stopped`."""
+    version: str = ""
+    restarts: int = 0
+    """Of the query."""
+    failing: tuple[FailingCheck, ...] = ()
+
+
+ComponentState = GatewayState | RouterState | SinkState
 
 
 def gateway_key(node: str) -> bytes:
@@ -147,9 +187,20 @@ def gateway_key(node: str) -> bytes:
     return f"{_GATEWAY}{node}".encode()
 
 
-def encode(state: GatewayState | RouterState) -> tuple[bytes, bytes]:
+def sink_key(name: str) -> bytes:
+    """The key of a sink's record."""
+    return f"{_SINK}{name}".encode()
+
+
+def encode(state: ComponentState) -> tuple[bytes, bytes]:
     """Key and value."""
-    key = gateway_key(state.node) if isinstance(state, GatewayState) else ROUTER_KEY
+    match state:
+        case GatewayState():
+            key = gateway_key(state.node)
+        case SinkState():
+            key = sink_key(state.name)
+        case RouterState():
+            key = ROUTER_KEY
     return key, typed_json.dump(state)
 
 
@@ -172,12 +223,17 @@ def node_of(key: bytes | None) -> str | None:
     return node
 
 
-def decode(key: bytes | None, value: bytes | None) -> GatewayState | RouterState:
+def decode(key: bytes | None, value: bytes | None) -> ComponentState:
     """Read a record that is not a tombstone.
 
     Raises:
         RecordError: It is not of the documented form.
     """
+    if key is not None and key.startswith(_SINK.encode()):
+        sink = typed_json.load(SinkState, value, "a sink's state")
+        if h.text("key", key) != _SINK + sink.name:
+            raise RecordError("a sink's state does not match its key")
+        return sink
     node = node_of(key)
     if node is None:
         return typed_json.load(RouterState, value, "the router's state")
@@ -187,7 +243,7 @@ def decode(key: bytes | None, value: bytes | None) -> GatewayState | RouterState
     return state
 
 
-def silent_after(state: GatewayState | RouterState) -> float:
+def silent_after(state: ComponentState) -> float:
     """Seconds after a record from when on, without another one, its part is silent."""
     return state.interval_s * _INTERVALS + _LENIENCE_SECONDS
 

@@ -112,6 +112,13 @@ class Health:
         self._checks: dict[str, Check] = {}
         self._since: dict[str, float] = {}
 
+    @classmethod
+    def of(cls, checks: Mapping[str, Check]) -> Health:
+        """These checks, by name."""
+        health = cls()
+        health._checks.update(checks)
+        return health
+
     @property
     def names(self) -> list[str]:
         """The checks, in the order in which they were added."""
@@ -136,6 +143,13 @@ class Health:
             noticed = self._since.setdefault(name, self._now())
             found[name] = Failure(failure.reason, noticed if failure.since is None else failure.since)
         return found
+
+    def failing(self, exclude: Collection[str] = ()) -> list[tuple[str, str, int]]:
+        """Run the checks; name, reason and start (ms since 1970) of each that fails. Blocks like `failures`."""
+        return [
+            (name, failure.reason, round(1_000 * (failure.since or 0.0)))
+            for name, failure in self.failures(exclude).items()
+        ]
 
 
 def report(

@@ -124,14 +124,18 @@ def _told(start: StartResponse, status: str, content: dict[str, Any]) -> Iterabl
 
 @contextmanager
 def serving(
-    registry: CollectorRegistry, address: Address | None, checks: Mapping[str, Check]
+    registry: CollectorRegistry,
+    address: Address | None,
+    checks: Mapping[str, Check],
+    live: Mapping[str, Check] | None = None,
 ) -> Iterator[None]:
     """Serve while the block runs, where there is an address.
 
     Args:
         registry: What `/metrics` shows.
         address: Where; None: nowhere.
-        checks: Those of `/health/ready`. Nothing speaks against being alive but silence.
+        checks: Those of `/health/ready`.
+        live: Those of `/health/live`: failures that only a restart can repair.
 
     Raises:
         OSError: It can't be listened on; it stands in `filename`.
@@ -139,10 +143,7 @@ def serving(
     if address is None:
         yield
         return
-    ready = Health()
-    for name, check in checks.items():
-        ready.add(name, check)
-    with closing(TelemetryServer(address, registry, Health(), ready)):
+    with closing(TelemetryServer(address, registry, Health.of(live or {}), Health.of(checks))):
         yield
 
 

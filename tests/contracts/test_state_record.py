@@ -13,11 +13,13 @@ from contracts import state_record
 from contracts.errors import RecordError
 from contracts.state_record import (
     Authentication,
+    FailingCheck,
     GatewayState,
     Latency,
     Rates,
     RouterSeen,
     RouterState,
+    SinkState,
     percentile,
     silent_after,
 )
@@ -31,9 +33,16 @@ ROUTER = RouterState(
     1_700_000_000_000, 5.0, "b2", 1_690_000_000_000, "running", "0.1", "realtime", 60.0, 3, 1_695_000_000_000, 2, 1,
     1200, 0, None, ("tbmq.x",), ("tbmq.x",), 4, (10, 11),
 )  # fmt: skip
+FAILING = (FailingCheck("query", "no pandas", 7),)
+SINK = SinkState("archive", 9, 5.0, 1, "failed", "0.1", 2, FAILING)
 
 
 def test_golden_bytes() -> None:
+    assert state_record.encode(SINK) == (
+        b"sink/archive",
+        b'{"name":"archive","at_ms":9,"interval_s":5.0,"started_at_ms":1,"state":"failed","version":"0.1",'
+        b'"restarts":2,"failing":[{"name":"query","reason":"no pandas","since_ms":7}]}',
+    )
     key, value = state_record.encode(GATEWAY)
     assert key == b"gateway/gw1"
     assert value == (
@@ -42,7 +51,7 @@ def test_golden_bytes() -> None:
         b'"messages":{"in_per_s":1.5,"out_per_s":2.5,"dropped_per_s":0.0},"memory_bytes":1024,"cpu_percent":12.5,'
         b'"router":{"generation":4,"table_version":[7,9],"latency_ms":{"last":1.0,"p50":2.0,"p99":3.0,"probes":4},'
         b'"outstanding_probes":0,"backlog":5,"routed":[6]},"authentication":{"providers":["basic"],"source":"database","error":null},'
-        b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5}}'
+        b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[]}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"
@@ -50,11 +59,12 @@ def test_golden_bytes() -> None:
         b'{"at_ms":1700000000000,"interval_s":5.0,"boot":"b2","started_at_ms":1690000000000,"state":"running",'
         b'"version":"0.1","trigger":"realtime","rollover_seconds":60.0,"generation":3,'
         b'"generation_started_at_ms":1695000000000,"rollovers":2,"postponed_rollovers":1,"last_rollover_ms":1200,'
-        b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11]}'
+        b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11],'
+        b'"failing":[]}'
     )
 
 
-@pytest.mark.parametrize("state", [GATEWAY, ROUTER])
+@pytest.mark.parametrize("state", [replace(state, failing=FAILING) for state in (GATEWAY, ROUTER, SINK)])
 def test_there_and_back(state: GatewayState | RouterState) -> None:
     assert state_record.decode(*state_record.encode(state)) == state
 
@@ -75,6 +85,7 @@ def test_what_newer_writers_add_is_passed_over_and_what_older_ones_leave_out_has
         (b"gateway/a b", b"{}"),
         (b"gw1", b"{}"),
         (b"gateway/gw2", state_record.encode(GATEWAY)[1]),
+        (b"sink/other", state_record.encode(SINK)[1]),
         (b"router", None),
         (b"router", b""),
         (b"router", b"[]"),
