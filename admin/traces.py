@@ -7,14 +7,13 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-
 from admin.errors import AdminError
 from contracts import trace_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import TraceSwitch
-from telemetry.librdkafka import QUIET
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer, new_producer
 
 SECONDS_TO_ANSWER = 15.0
 _POLL_SECONDS = 0.2
@@ -25,7 +24,7 @@ _LATEST = -1
 class Trace:
     """One trace. Its steps are read from the moment on when it was made."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, client_id: str | None, filter: str | None) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, client_id: str | None, filter: str | None) -> None:
         """Prepare; `begin` switches it on.
 
         Raises:
@@ -35,16 +34,7 @@ class Trace:
         self._kafka, self._topics = kafka, topics
         self._client_id, self._filter = client_id, filter
         self._until = 0.0
-        self._consumer = Consumer(
-            QUIET
-            | {
-                "bootstrap.servers": kafka,
-                "group.id": "sluicemq-trace",  # librdkafka wants a name; nothing is ever committed under it
-                "enable.auto.commit": False,
-                "auto.offset.reset": "earliest",
-                "allow.auto.create.topics": False,
-            }
-        )
+        self._consumer = new_consumer(kafka)
         place = TopicPartition(topics.trace_steps, 0, _LATEST)
         try:
             [found] = self._consumer.offsets_for_times([place], timeout=SECONDS_TO_ANSWER)
@@ -93,7 +83,7 @@ class Trace:
     def _switch(self, until_ms: int) -> None:
         key, value = trace_record.encode_switch(TraceSwitch(self.id, self._client_id, self._filter, until_ms))
         failed: list[KafkaException] = []
-        producer = Producer(QUIET | {"bootstrap.servers": self._kafka, "acks": "all"})
+        producer = new_producer(self._kafka)
         producer.produce(
             self._topics.traces, value, key,
             on_delivery=lambda error, _: failed.append(KafkaException(error)) if error else None,

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-from confluent_kafka import Producer
 
 from admin.api.app import PREFIX
 from admin.cli.administration import LISTENING
@@ -24,11 +23,11 @@ from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.session_event import DEVICE
 from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from edge.gateway.kafka_clients import producer_config
 from identity.database import open_database
 from identity.logins import Logins
 from identity.roles import Role
 from identity.users import Users
+from kafkaio.clients import new_producer
 
 NODES = 3
 _BEGAN_MS = 1_764_410_000_000
@@ -53,7 +52,7 @@ def sessions(count: int) -> Iterator[tuple[str, SessionRecord]]:
 
 def write_cluster(kafka: str, topics: KafkaTopics, count: int, subscription_partitions: int = 2) -> None:
     """Write sessions, and two subscriptions of each."""
-    producer = Producer(producer_config(kafka) | {"queue.buffering.max.messages": 1_000_000, "linger.ms": 20})
+    producer = new_producer(kafka, {"queue.buffering.max.messages": 1_000_000, "linger.ms": 20})
     for client_id, session in sessions(count):
         producer.produce(
             topics.sessions, session_record.encode(session), session_record.session_key(client_id)

@@ -7,12 +7,12 @@ import threading
 import time
 from types import TracebackType
 
-from confluent_kafka import Consumer, Producer, TopicPartition
-
 from bench.statistics import Sample
 from contracts import probe_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, encode_headers
+from kafkaio import TopicPartition
+from kafkaio.clients import new_consumer, new_producer
 
 FILTER = "bench/stream/+"
 """What the node has to be subscribed to."""
@@ -37,12 +37,8 @@ class RoutedStream:
         """
         self._topics, self._rate = topics, rate
         self._mark = time.monotonic_ns()
-        self._producer = Producer(
-            {"bootstrap.servers": bootstrap, "partitioner": "murmur2_random", "linger.ms": 0, "log_level": 2}
-        )
-        self._consumer = Consumer(
-            {"bootstrap.servers": bootstrap, "group.id": "bench", "fetch.wait.max.ms": 10}
-        )
+        self._producer = new_producer(bootstrap, {"enable.idempotence": False})
+        self._consumer = new_consumer(bootstrap, {"fetch.wait.max.ms": 10})
         downlink = TopicPartition(topics.downlink(node), 0)
         downlink.offset = self._consumer.get_watermark_offsets(downlink, 30.0)[1]
         self._consumer.assign([downlink])

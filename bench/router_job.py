@@ -14,11 +14,11 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from confluent_kafka import Producer
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio.clients import new_producer
 from routing.job import join_shapes
 from routing.pipeline import Hooking, route
 from routing.records import stream_publishes, write_records
@@ -79,7 +79,7 @@ class Job:
 
     def publish_little(self) -> None:
         """One more message for each partition."""
-        producer = Producer({"bootstrap.servers": self._bootstrap})
+        producer = new_producer(self._bootstrap, {"enable.idempotence": False})
         for partition in range(4):
             producer.produce(self._topics.publishes, b"", b"fleet/0/state", partition)
         producer.flush(30)

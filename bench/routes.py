@@ -8,11 +8,11 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterable, Iterator
 
-from confluent_kafka import KafkaError, Message, Producer
-
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
+from kafkaio import KafkaError, Message
+from kafkaio.clients import new_producer
 
 PARTITIONS = 2
 """Of `tbmq.client.subscriptions`: contracts' default, which the embedded stack uses."""
@@ -44,10 +44,14 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
     Raises:
         RuntimeError: Kafka did not take all of them.
     """
-    producer = Producer(
-        {"bootstrap.servers": bootstrap, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
-        # To be told of each costs more than to write it.
-        | {"delivery.report.only.error": True}
+    producer = new_producer(
+        bootstrap,
+        {
+            "enable.idempotence": False,
+            "linger.ms": 20,
+            "queue.buffering.max.messages": 500_000,
+            "delivery.report.only.error": True,
+        },
     )
     refused: list[KafkaError] = []
 

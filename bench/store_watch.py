@@ -6,9 +6,10 @@ import time
 from typing import Any
 
 import redis
-from confluent_kafka import Consumer, TopicPartition
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import TopicPartition
+from kafkaio.clients import new_consumer
 from stores import open_store
 
 _NOT_OPERATIONS = ("info", "ping", "hello", "client", "config", "select", "command")
@@ -24,9 +25,7 @@ class StoreWatch:
         self._topic = (topics or KafkaTopics()).persisted
         self._server: Any = redis.Redis.from_url(store)
         self._store = open_store(store)
-        self._consumer = Consumer(
-            {"bootstrap.servers": kafka, "group.id": "bench", "enable.auto.commit": False}
-        )
+        self._consumer = new_consumer(kafka)
 
     def __enter__(self) -> StoreWatch:
         return self

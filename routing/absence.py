@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.errors import RouteTableError
 from routing.routes.kafka import RouteLog
 
@@ -28,7 +29,7 @@ class Absence:
     before anybody has looked again.
     """
 
-    def __init__(self, bootstrap: str, topics: KafkaTopics) -> None:
+    def __init__(self, bootstrap: Kafka, topics: KafkaTopics) -> None:
         self._publishes = RouteLog(bootstrap, topics.publishes)
         self._missing: frozenset[str] = frozenset()
         self._look_at = 0.0

@@ -24,6 +24,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import Shape
+from kafkaio import Kafka
 from routing.errors import HooksError, RoutingError
 from routing.generations import GenerationFolder
 from routing.hooks.hooks import Hooks
@@ -50,7 +51,7 @@ BATCHES_PER_GENERATION = 5
 class Settings:
     """What the command line says."""
 
-    kafka: str
+    kafka: Kafka
     checkpoint: str
     trigger: str
     batch_seconds: int

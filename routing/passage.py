@@ -28,17 +28,16 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
-
 from contracts import probe_record
 from contracts.errors import RecordError
 from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.routed_record import decode_route
+from kafkaio import Consumer, Kafka, KafkaException, Message, Producer, TopicPartition
+from kafkaio.clients import new_consumer, new_producer
 from routing.errors import RouteTableError
 from routing.routes.kafka import SECONDS_TO_ANSWER, RouteLog
-from telemetry.librdkafka import QUIET
 
 SEQUENCE = 0
 """The number of a marker; gateways count their own probes from 1."""
@@ -72,7 +71,7 @@ class _SilenceError(Exception):
 class Passage:
     """Sends markers and waits for their answers."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topics: KafkaTopics
     cancelled: Callable[[], bool]
     """Asked while waiting; true ends it."""
@@ -83,7 +82,7 @@ class Passage:
     _producer: Producer = field(init=False)
 
     def __post_init__(self) -> None:
-        self._producer = Producer(QUIET | {"bootstrap.servers": self.bootstrap, "acks": "all"})
+        self._producer = new_producer(self.bootstrap, {"enable.idempotence": False})
 
     def passed(self, generation: int, seconds: float) -> dict[int, int] | None:
         """Offsets by source partition before which a generation has written everything.
@@ -222,18 +221,9 @@ class Passage:
                 }
 
     def _consumer(self) -> Consumer:
-        return Consumer(
-            QUIET
-            | {
-                "bootstrap.servers": self.bootstrap,
-                "group.id": "unused",  # The client insists on one; nothing is ever committed.
-                "enable.auto.commit": False,
-                "auto.offset.reset": "latest",
-                # The router writes no transactions; what dispatchers have open need not hold answers back.
-                "isolation.level": "read_uncommitted",
-                # Whoever is asked next is fetched when the fetch for those before has come back.
-                "fetch.wait.max.ms": 10,
-            }
+        return new_consumer(
+            self.bootstrap,
+            {"auto.offset.reset": "latest", "isolation.level": "read_uncommitted", "fetch.wait.max.ms": 10},
         )
 
     def _expected(self, markers: Markers, partitions: Mapping[str, int]) -> set[Answer | None]:

@@ -9,15 +9,17 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
+from kafkaio import Kafka
+from kafkaio.spark import spark_options
 
 OFFSETS_PER_BATCH = 500_000
 """A micro-batch's bound, so that a backlog drains in steps (a real-time batch is bounded by its time)."""
 
 
-def source_options(bootstrap: str, topics: KafkaTopics) -> dict[str, str]:
+def source_options(bootstrap: Kafka, topics: KafkaTopics) -> dict[str, str]:
     """What both ways of reading `tbmq.msg.all` share."""
     return {
-        "kafka.bootstrap.servers": bootstrap,
+        **spark_options(bootstrap),
         "subscribe": topics.publishes,
         "includeHeaders": "true",
         # The first start routes what was published before it; a restart goes on from its checkpoint.
@@ -31,7 +33,7 @@ def source_options(bootstrap: str, topics: KafkaTopics) -> dict[str, str]:
 
 def stream_publishes(
     spark: SparkSession,
-    bootstrap: str,
+    bootstrap: Kafka,
     topics: KafkaTopics,
     bounded: bool,
     offsets: Mapping[int, int] | None = None,
@@ -53,10 +55,10 @@ def stream_publishes(
     return spark.readStream.format("kafka").options(**options).load()
 
 
-def sink_options(bootstrap: str) -> dict[str, str]:
+def sink_options(bootstrap: Kafka) -> dict[str, str]:
     """How routed records are written."""
     return {
-        "kafka.bootstrap.servers": bootstrap,
+        **spark_options(bootstrap),
         "kafka.acks": "all",
         # One request at a time keeps the order, and what is sent twice, consumers drop. An idempotent producer numbers
         # its batches, and when a broker that was fenced meanwhile expects other numbers, it sends one for ever.
@@ -76,7 +78,7 @@ def sink_options(bootstrap: str) -> dict[str, str]:
     }
 
 
-def write_records(records: DataFrame, bootstrap: str, checkpoint: str) -> DataStreamWriter:
+def write_records(records: DataFrame, bootstrap: Kafka, checkpoint: str) -> DataStreamWriter:
     """A writer of routed records; the trigger is still to be chosen."""
     return (
         records.writeStream.format("kafka")

@@ -26,6 +26,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
+from kafkaio import Kafka
 from routing.absence import Absence
 from routing.checkpoints import damaged_file
 from routing.chronicle import FAILED, RUNNING, STOPPED, WAITING, Chronicle
@@ -75,7 +76,7 @@ class Supervisor:
     """Starts a query with a plan."""
     started: Callable[[], None]
     """Called once, when the first query runs."""
-    kafka: str
+    kafka: Kafka
     topics: KafkaTopics
     snapshot_dir: Path
     checkpoint: str

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
+from kafkaio import Kafka
 from routing.routes.kafka import RouteLog
 from routing.routes.partition import RoutePartition
 
@@ -29,7 +30,7 @@ class Survey:
     """By partition of the subscription log, the offset up to which it was read."""
 
 
-def survey_table(bootstrap: str, topics: KafkaTopics, snapshot_dir: Path) -> Survey:
+def survey_table(bootstrap: Kafka, topics: KafkaTopics, snapshot_dir: Path) -> Survey:
     """Read the table.
 
     Raises:

@@ -12,13 +12,12 @@ import uuid
 from collections.abc import Callable
 from importlib.metadata import PackageNotFoundError, version
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
-
 from contracts import state_record
 from contracts.state_record import RouterState
 from contracts.wall_clock import epoch_ms
+from kafkaio import Kafka, KafkaError, KafkaException, Message
+from kafkaio.clients import new_producer
 from routing.supervision import Supervisor
-from telemetry.librdkafka import QUIET
 
 INTERVAL_SECONDS = 5.0
 _SECONDS_TO_TAKE = 10.0
@@ -31,7 +30,7 @@ class Telling:
     """Writes what `describe` says."""
 
     def __init__(
-        self, kafka: str, topic: str, describe: Callable[[], RouterState], changed: threading.Event
+        self, kafka: Kafka, topic: str, describe: Callable[[], RouterState], changed: threading.Event
     ) -> None:
         """Prepare to tell.
 
@@ -46,13 +45,8 @@ class Telling:
         self._changed = changed
         self._stopping = threading.Event()
         self._is_refused = False
-        self._producer = Producer(
-            QUIET
-            | {
-                "bootstrap.servers": kafka,
-                "acks": "all",
-                "message.timeout.ms": round(1000 * _SECONDS_TO_TAKE),
-            }
+        self._producer = new_producer(
+            kafka, {"enable.idempotence": False, "message.timeout.ms": round(1000 * _SECONDS_TO_TAKE)}
         )
         self._thread = threading.Thread(target=self._run, name="telling", daemon=True)
 

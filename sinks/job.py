@@ -15,6 +15,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from sinks.command_line import check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
@@ -41,7 +42,7 @@ DEFAULT_TOPICS = KafkaTopics()
 class Settings:
     """What the command line says."""
 
-    kafka: str
+    kafka: Kafka
     store: StoreSettings
     trigger: str = "microbatch"
     interval_ms: int = DEFAULT_INTERVAL_MS

@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from confluent_kafka import Consumer, KafkaException, TopicPartition
 from pyspark.sql import DataFrame, SparkSession
 
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.spark import spark_options
 from sinks.errors import LogUnavailableError, StoreAheadError
-from telemetry.librdkafka import QUIET
 
 OFFSETS_PER_BATCH = 200_000
 """A batch's bound, so that a backlog drains in steps. Large, since what is acknowledged within a batch costs nothing;
@@ -21,13 +22,13 @@ EMPTY_IT = "empty it, and it is built anew from the log"
 _EARLIEST = -2  # Spark's number for it
 
 
-def log_ends(bootstrap: str, topic: str) -> dict[int, int]:
+def log_ends(bootstrap: Kafka, topic: str) -> dict[int, int]:
     """Each partition's end offset.
 
     Raises:
         LogUnavailableError: Kafka does not answer, or there is no such topic.
     """
-    consumer = Consumer(QUIET | {"bootstrap.servers": bootstrap, "group.id": "sluicemq-sink"})
+    consumer = new_consumer(bootstrap)
     try:
         found = consumer.list_topics(topic, SECONDS_TO_ANSWER).topics[topic]
         if found.error is not None or not found.partitions:
@@ -61,7 +62,7 @@ def check_ends(
 
 def stream_log(
     spark: SparkSession,
-    bootstrap: str,
+    bootstrap: Kafka,
     topic: str,
     positions: Mapping[int, int | None],
     offsets_per_batch: int = OFFSETS_PER_BATCH,
@@ -80,7 +81,7 @@ def stream_log(
         for partition, next_offset in positions.items()
     }
     options = {
-        "kafka.bootstrap.servers": bootstrap,
+        **spark_options(bootstrap),
         "subscribe": topic,
         "includeHeaders": "true",
         # The store's positions are the authority; the query's own checkpoint is thrown away.

@@ -8,15 +8,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict
 from typing import Any
 
-from confluent_kafka import KafkaException
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 
+from kafkaio import KafkaException
+from kafkaio.log_lag import LogLag
 from sinks.supervision import Supervisor
 from stores import StoreUnavailableError
 from telemetry.health import Failure
-from telemetry.log_lag import LogLag
 
 PREFIX = "sluicemq_sink_"
 BEHIND_SECONDS = 60.0

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from kafkaio import Kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work
 from sinks.command_line import check_positive, named_topics, sink_parser
@@ -37,7 +38,7 @@ class RowSink:
     """One sink: a Kafka topic, what is stored of it, and when."""
 
     name: str
-    kafka: str
+    kafka: Kafka
     topic: str
     format: RowFormat
     columns: Callable[[DataFrame], DataFrame]

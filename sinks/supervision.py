@@ -21,6 +21,7 @@ from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untype
 from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
+from kafkaio import Kafka
 from sinks.batches import last_cause
 from sinks.destination import Destination, Writer
 from sinks.errors import (
@@ -59,7 +60,7 @@ class Supervisor:
     """Starts a query that gives its batches to a writer; the second argument is its checkpoint's folder."""
     started: Callable[[], None]
     """Called once, when the first query runs."""
-    kafka: str
+    kafka: Kafka
     topic: str
     open: Callable[[], Destination]
     """Opens the destination; raises StoreUnavailableError while it does not answer."""

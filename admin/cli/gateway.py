@@ -67,6 +67,7 @@ def gateway(
     from edge.gateway.errors import GatewayError
     from edge.gateway.server import run
     from identity.errors import IdentityError
+    from kafkaio.errors import KafkaIOError
     from stores import StoreError
     from telemetry.logs import configure_logs
 
@@ -91,7 +92,7 @@ def gateway(
     configure_logs(telemetry.log_format, telemetry.log_level, part="gateway", node=config.node)
     try:
         run(config)
-    except (GatewayError, StoreError, IdentityError) as error:
+    except (GatewayError, KafkaIOError, StoreError, IdentityError) as error:
         raise AdminError(f"The gateway cannot run: {error}") from error
     except OSError as error:
         where = error.filename or f"{config.host}:{config.port}"

@@ -22,6 +22,7 @@ from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
 from contracts.topics import canonical_filter, validate_filter
+from kafkaio import Kafka
 from stores.port import Store
 
 _REFUSALS = {
@@ -183,7 +184,7 @@ class AdministeredClients:
             raise NobodyAnswersError(f"{otherwise}: look again in a moment")
 
 
-def open_clients(kafka: str, prefix: str, open_store: Callable[[], Store] | None) -> AdministeredClients:
+def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | None) -> AdministeredClients:
     """Begin to follow a cluster; whether it answers is told by the view.
 
     Args:

@@ -11,8 +11,6 @@ import uuid
 from collections.abc import Sequence
 from typing import Protocol
 
-from confluent_kafka import Consumer, KafkaException
-
 from admin.clients.errors import NobodyAnswersError, NotReadyError
 from admin.clients.writing import Writer
 from contracts import command_answer, session_event
@@ -20,9 +18,12 @@ from contracts.command_answer import CommandAnswer
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import CommandGiven, Subscription
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import consumer_config, create_topics, end_offsets
 from edge.gateway.sessions.requests import from_end
+from kafkaio import Consumer, Kafka, KafkaException
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import end_offsets
+from kafkaio.topics import create_topics
 
 PATIENCE = 15.0
 """Seconds for a command to be answered: a gateway that takes over another's sessions needs about ten."""
@@ -49,7 +50,7 @@ class Commanding(Protocol):
 class Commands:
     """Gives commands; from any thread."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, writer: Writer) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
         self._kafka, self._topics, self._writer = kafka, topics, writer
         self._lock = threading.Lock()
         self._has_topic = False
@@ -70,7 +71,7 @@ class Commands:
         given = CommandGiven(uuid.uuid4().hex, action, tuple(subscriptions), tuple(filters))
         try:
             self._ensure_topic()
-            answers = Consumer(consumer_config(self._kafka))
+            answers = new_consumer(self._kafka)
             try:
                 answers.assign([from_end(self._kafka, self._topics.command_answers)])
                 key = client_id.encode()
@@ -88,7 +89,7 @@ class Commands:
             NotReadyError: Kafka does not tell.
         """
         topic = self._topics.publishes
-        consumer = Consumer(consumer_config(self._kafka))
+        consumer = new_consumer(self._kafka)
         try:
             count = len(consumer.list_topics(topic, timeout=_ANSWER).topics[topic].partitions)
             ends = end_offsets(consumer, topic, count, _ANSWER)

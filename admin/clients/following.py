@@ -12,18 +12,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol, cast
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
-
 from contracts.errors import RecordError
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import (
-    consumer_config,
-    end_offsets,
-    partition_count,
-    place_of,
-    record_headers,
-)
-from telemetry.librdkafka import TOLD
+from kafkaio import Consumer, Kafka, KafkaError, KafkaException, Message, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import end_offsets
+from kafkaio.records import position_of, record_headers
+from kafkaio.topics import partition_count
 
 log = logging.getLogger(__name__)
 
@@ -83,7 +78,7 @@ Take = Callable[[Entry], None]
 class Following:
     """Hands records to views, under one lock that whoever reads these has to take."""
 
-    def __init__(self, kafka: str, views: Mapping[str, Take], lock: threading.RLock) -> None:
+    def __init__(self, kafka: Kafka, views: Mapping[str, Take], lock: threading.RLock) -> None:
         """Prepare to follow.
 
         Args:
@@ -150,8 +145,8 @@ class Following:
 
     def _follow(self) -> None:
         counts = {topic: partition_count(self._kafka, topic) for topic in self._views}
-        consumer = Consumer(consumer_config(self._kafka) | TOLD | {"enable.partition.eof": True})
-        asking = Consumer(consumer_config(self._kafka))
+        consumer = new_consumer(self._kafka, {"enable.partition.eof": True}, logged=True)
+        asking = new_consumer(self._kafka)
         try:
             consumer.assign(
                 [
@@ -199,7 +194,7 @@ class Following:
                 if error is not None and error.code() != KafkaError._PARTITION_EOF:
                     log.warning("the view of the cluster: %s", error)  # librdkafka goes on by itself
                     continue
-                partition, offset = place_of(message)
+                partition, offset = position_of(message)
                 if error is not None:
                     self._positions[topic, partition] = offset  # the end: also past what holds no record
                     continue

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from confluent_kafka import KafkaException
-
 from admin.clients.errors import NotFoundError, NotReadyError
 from admin.clients.retained import Place
 from contracts import retained_record
@@ -13,8 +11,9 @@ from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from edge.gateway.delayed.fetching import Fetching
-from edge.gateway.kafka_clients import record_headers
 from edge.gateway.state_reading import StaleStateError
+from kafkaio import Kafka, KafkaException
+from kafkaio.records import record_headers
 
 
 class Reading(Protocol):
@@ -27,7 +26,7 @@ class Reading(Protocol):
 class Payloads:
     """Reads from Kafka; from any thread."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self._kafka, self._topic = kafka, topics.retained
 
     def read(self, topic: str, place: Place) -> PublishRecord:

@@ -11,8 +11,6 @@ import time
 import uuid
 from typing import Protocol
 
-from confluent_kafka import Consumer, KafkaException, TopicPartition
-
 from admin.clients.commands import PATIENCE
 from admin.clients.errors import NobodyAnswersError, NotReadyError, RejectedError
 from admin.clients.writing import Writer
@@ -24,9 +22,11 @@ from contracts.partitioner import partition_of
 from contracts.publish_record import PublishRecord
 from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import consumer_config, partition_count
 from edge.gateway.system_topics.values import SYSTEM_PREFIX
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import partition_count
 
 _STEP = 0.5  # seconds that a poll may wait
 
@@ -64,7 +64,7 @@ def due_in(topic: str) -> tuple[str, int]:
 class Publisher:
     """Publishes; from any thread."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, writer: Writer) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
         self._kafka, self._topic, self._writer = kafka, topics.delayed, writer
 
     def publish(self, record: PublishRecord) -> int:
@@ -100,7 +100,7 @@ class Publisher:
 
     def _await_published(self, key: bytes, partition: int, offset: int) -> None:
         """Wait until a message's tombstone is committed: so is the message, in the same transaction."""
-        consumer = Consumer(consumer_config(self._kafka))
+        consumer = new_consumer(self._kafka)
         try:
             consumer.assign([TopicPartition(self._topic, partition, offset + 1)])
             until = time.monotonic() + PATIENCE

@@ -13,6 +13,7 @@ from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
 from contracts.kafka_topics import KafkaTopics
 from contracts.wall_clock import epoch_ms
+from kafkaio import Kafka
 
 
 class ClusterView:
@@ -54,7 +55,7 @@ class ClusterView:
         self.retained.take(place, entry.at_ms, entry.key, entry.value, entry.headers, epoch_ms())
 
 
-def follow_cluster(kafka: str, topics: KafkaTopics) -> tuple[ClusterView, Following]:
+def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, Following]:
     """A view, and what feeds it once it is started."""
     view = ClusterView()
     views = {

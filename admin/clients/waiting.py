@@ -7,15 +7,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from confluent_kafka import KafkaException
-
 from admin.clients.sessions import ApplicationPlace
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import partition_count
 from edge.gateway.state_reading import log_end
+from kafkaio import Kafka, KafkaException
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import partition_count
 from stores.errors import StoreUnavailableError
 from stores.port import Store
 
@@ -57,7 +56,7 @@ class Looking(Protocol):
 class Waiting:
     """Asks the store and Kafka; from any thread."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, open_store: Callable[[], Store] | None) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, open_store: Callable[[], Store] | None) -> None:
         """Args: `open_store` opens the store when it is first asked; None: nobody said which it is."""
         self._kafka, self._topics = kafka, topics
         self._open = open_store

@@ -7,9 +7,9 @@ import threading
 import time
 from collections.abc import Sequence
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
-
-from edge.gateway.kafka_clients import place_of, producer_config
+from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
+from kafkaio.clients import new_producer
+from kafkaio.records import position_of
 
 _WRITTEN = 10.0  # seconds for Kafka to take a record; it is never written after that
 _SLACK = 2.0  # seconds more until it is told that it was not
@@ -19,9 +19,9 @@ _STEP = 0.05  # seconds that a poll may wait: another thread's may be the one th
 class Writer:
     """One producer, made when it is first needed; for any thread."""
 
-    def __init__(self, kafka: str) -> None:
+    def __init__(self, kafka: Kafka) -> None:
         # Unlike a gateway's, who keeps what is not written: here somebody waits, and may ask again.
-        self._config = producer_config(kafka) | {"message.timeout.ms": round(_WRITTEN * 1_000)}
+        self._kafka = kafka
         self._lock = threading.Lock()
         self._producer: Producer | None = None
 
@@ -53,12 +53,12 @@ class Writer:
         if error is not None or message is None:
             self._forget(producer)  # the next one is made anew, for this may have failed for good
             raise KafkaException(error)
-        return place_of(message)
+        return position_of(message)
 
     def _made(self) -> Producer:
         with self._lock:
             if self._producer is None:
-                self._producer = Producer(self._config)
+                self._producer = new_producer(self._kafka, {"message.timeout.ms": round(_WRITTEN * 1_000)})
             return self._producer
 
     def _forget(self, producer: Producer) -> None:

@@ -19,6 +19,7 @@ from admin.errors import AdminError, KafkaUnavailableError
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.session_census import Census
+from kafkaio import Kafka
 
 _CENSUS_SECONDS = 5.0
 """How old the number of sessions may be: whoever looks asks every other second, and Kafka is not to notice."""
@@ -28,7 +29,7 @@ _CENSUS_SECONDS = 5.0
 class ClusterSettings:
     """Where a cluster is."""
 
-    kafka: str
+    kafka: Kafka
     """Bootstrap servers."""
     topic_prefix: str = DEFAULT_PREFIX
     sinks: SinkUrls = field(default_factory=SinkUrls)

@@ -15,6 +15,7 @@ from kafka.errors import KafkaError
 
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration, connect
+from kafkaio import Kafka
 
 _SECONDS_TO_ANSWER = 5.0
 """Somebody waits for an answer on a screen."""
@@ -41,7 +42,7 @@ class Group:
 class KafkaObserver:
     """Blocking; may be called from several threads, which take turns. Each method raises `KafkaUnavailableError`."""
 
-    bootstrap: str
+    bootstrap: Kafka
     _client: KafkaAdminClient | None = None
     _turn: threading.Lock = field(default_factory=threading.Lock)
     _again_at: float = 0.0

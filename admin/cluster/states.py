@@ -8,15 +8,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-
 from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
 from contracts.errors import RecordError
 from contracts.state_record import GatewayState, RouterState, silent_after
-from edge.gateway.kafka_clients import consumer_config
-from telemetry.librdkafka import TOLD
+from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
 
 LIVING, SILENT, STOPPED = "living", "silent", "stopped"
 _POLL_SECONDS = 0.5  # how long stopping may take
@@ -104,7 +102,7 @@ class States(Protocol):
 class StateReader:
     """Reads `tbmq.sys.state` in a thread, from its beginning, for as long as it is open."""
 
-    def __init__(self, kafka: str, topic: str) -> None:
+    def __init__(self, kafka: Kafka, topic: str) -> None:
         """Begin to read.
 
         Args:
@@ -118,8 +116,8 @@ class StateReader:
         self._first_look = threading.Event()
         self._patient_until = time.monotonic() + _FIRST_LOOK_SECONDS
         self._is_closing = threading.Event()
-        self._consumer = Consumer(
-            consumer_config(kafka) | TOLD | {"enable.partition.eof": True, "error_cb": self._failed}
+        self._consumer = new_consumer(
+            kafka, {"enable.partition.eof": True, "error_cb": self._failed}, logged=True
         )
         self._consumer.assign([TopicPartition(topic, 0, 0)])
         self._thread = threading.Thread(target=self._run, name="states", daemon=True)

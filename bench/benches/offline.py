@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
-from confluent_kafka import Producer
-
 from bench.environment import Environment
 from bench.figures import Figure, Result
 from bench.processes import CpuMeter, proportional_bytes, tree
@@ -18,6 +16,7 @@ from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import TOPIC, encode_id
+from kafkaio.clients import new_producer
 
 _EACH = 10
 _PAYLOAD = 256
@@ -71,8 +70,8 @@ def write_messages(stack: SinkStack, sessions: int, each: int) -> None:
     Raises:
         RuntimeError: Kafka did not take all of them.
     """
-    producer = Producer(
-        {"bootstrap.servers": stack.kafka, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
+    producer = new_producer(
+        stack.kafka, {"enable.idempotence": False, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
     )
     topic, partitions = KafkaTopics().persisted, stack.partitions
     payload = os.urandom(_PAYLOAD)

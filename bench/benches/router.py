@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Producer
-
 from admin.kafka_topics import topic_administration
 from admin.stack.data_folder import DataFolder
 from admin.stack.kafka import running_kafka
@@ -26,6 +24,7 @@ from bench.stacks import PARTITIONS, spark_command
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, encode_headers
+from kafkaio.clients import new_producer
 
 _SMALL = 1_000
 _MEMORY = "2g"
@@ -128,9 +127,8 @@ def write_backlog(bootstrap: str, kafka_topic: str, messages: int, mqtt_topics: 
     Raises:
         RuntimeError: Kafka did not take them.
     """
-    producer = Producer(
-        {"bootstrap.servers": bootstrap, "linger.ms": 20, "partitioner": "murmur2_random"}
-        | {"queue.buffering.max.messages": 500_000}
+    producer = new_producer(
+        bootstrap, {"enable.idempotence": False, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
     )
     payload = os.urandom(256)
     headers = encode_headers(PublishRecord("", payload, "backlog", "gw1", 1))

@@ -11,8 +11,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from confluent_kafka import Consumer, TopicPartition
-
 from admin.stack.data_folder import DataFolder
 from admin.stack.kafka import running_kafka
 from admin.stack.router import router_part
@@ -25,6 +23,8 @@ from bench.routed_stream import FILTER, RoutedStream
 from bench.router_job import NODES
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import median, percentile
+from kafkaio import TopicPartition
+from kafkaio.clients import new_consumer
 
 TRIGGERS = ("realtime", "microbatch", "available-now")
 _LASTING = TRIGGERS[:2]
@@ -144,7 +144,7 @@ class _Downlink:
     """How many records have come to a node's Kafka topic since this was made."""
 
     def __init__(self, kafka: str, name: str) -> None:
-        self._consumer = Consumer({"bootstrap.servers": kafka, "group.id": "bench"})
+        self._consumer = new_consumer(kafka)
         self._place = TopicPartition(name, 0)
         self._start = self._end()
 

@@ -11,11 +11,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message, Producer
-
 from contracts.headers import Headers
-from edge.gateway.kafka_clients import producer_config
-from telemetry.librdkafka import TOLD
+from kafkaio import Kafka, KafkaError, Message
+from kafkaio.clients import new_producer
 
 Durable = Callable[[KafkaError | None, Message], None]
 
@@ -25,8 +23,8 @@ _TICK = 0.001  # seconds between polls while reports are due: half of it is what
 class Appender:
     """One idempotent producer: records of one partition are appended in the order of the calls."""
 
-    def __init__(self, kafka: str) -> None:
-        self._producer = Producer(producer_config(kafka) | TOLD)
+    def __init__(self, kafka: Kafka) -> None:
+        self._producer = new_producer(kafka, logged=True)
         self._produce = self._producer.produce
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from functools import cached_property
+from pathlib import Path
 from typing import Annotated
 
 from pydantic import Field, field_validator
@@ -24,6 +26,7 @@ from edge.gateway.mqtt_settings import MqttSettings
 from edge.gateway.shares.strategies import Strategies, parse_strategies, parse_strategy
 from edge.gateway.topic_settings import TopicSettings
 from edge.mqtt.limits import ServerLimits
+from kafkaio import KafkaConnection
 from telemetry.addresses import parse_listen
 
 
@@ -36,6 +39,10 @@ class GatewayConfig(AccessSettings, ListenerSettings, MqttSettings, TopicSetting
     """This gateway's id in the cluster: stable over restarts, unlike any other's."""
     kafka: Annotated[str, Field(validation_alias=env("TB_KAFKA_SERVERS", "kafka"))]
     """Kafka bootstrap servers, `host:port,host:port`."""
+    kafka_config: Annotated[
+        str | Path | None, Field(validation_alias=env("SLUICEMQ_KAFKA_CONFIG", "kafka_config"))
+    ] = None
+    """A client.properties file with the TLS and SASL settings for Kafka."""
     host: Annotated[str, Field(validation_alias=env("LISTENER_TCP_BIND_ADDRESS", "host"))] = "127.0.0.1"
     """Address to listen on. Loopback unless told otherwise, since nobody is asked who it is by default."""
     port: Annotated[int, Field(ge=0, le=65535, validation_alias=env("LISTENER_TCP_BIND_PORT", "port"))] = 1883
@@ -192,6 +199,11 @@ class GatewayConfig(AccessSettings, ListenerSettings, MqttSettings, TopicSetting
         return ClientTypes(
             None if expression is None else re.compile(expression), self.application_id_validation
         )
+
+    @cached_property
+    def connection(self) -> KafkaConnection:
+        """How to reach Kafka; raises KafkaConfigError if `kafka_config` cannot be used."""
+        return KafkaConnection.load(self.kafka, self.kafka_config)
 
     @property
     def topics(self) -> KafkaTopics:

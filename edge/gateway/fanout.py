@@ -12,8 +12,6 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 
-from confluent_kafka import Message
-
 from contracts import probe_record, publish_record, routed_record
 from contracts.application_shares import is_of_application_share
 from contracts.errors import RecordError
@@ -23,7 +21,6 @@ from contracts.routed_record import Route
 from contracts.shared_record import RecordHeaders, decode_member, is_group
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import record_headers
 from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
 from edge.gateway.outgoing import outgoing_message
 from edge.gateway.overlaps import Overlaps, together
@@ -35,6 +32,8 @@ from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio import Message
+from kafkaio.records import record_headers
 
 log = logging.getLogger(__name__)
 

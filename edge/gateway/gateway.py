@@ -12,9 +12,7 @@ from edge.gateway.cluster_part import ClusterPart
 from edge.gateway.config import GatewayConfig
 from edge.gateway.connection import Connection, Outbox
 from edge.gateway.counters import Counters
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.fanout import Fanout
-from edge.gateway.kafka_clients import START_TIMEOUT, first_ends, partition_count
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.log_reader import LogReader
 from edge.gateway.metrics.signs import Signs
@@ -29,6 +27,10 @@ from edge.gateway.subscription_log import SubscriptionTail
 from edge.gateway.tracing.tracer import Tracer
 from edge.gateway.tracing.tracing import Tracing
 from edge.gateway.way_in import Views, WayIn
+from kafkaio.clients import START_TIMEOUT
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import first_ends
+from kafkaio.topics import partition_count
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
@@ -152,7 +154,7 @@ class Gateway:
         owner.start()
         if not await asyncio.to_thread(owner.joined.wait, START_TIMEOUT):
             raise KafkaNotReadyError(
-                f"Kafka at {config.kafka} did not take this gateway into the group of owners"
+                f"Kafka at {config.connection} did not take this gateway into the group of owners"
             )
         self.dispatcher.start()
         self.delayed.start()
@@ -165,7 +167,7 @@ class Gateway:
 
     async def _caught_up(self) -> None:
         """Read the logs that a gateway has to know, as far as they reach now."""
-        kafka, topics = self.config.kafka, self.config.topics
+        kafka, topics = self.config.connection, self.config.topics
         for tail, topic in ((self._tail, topics.subscriptions), (self._retention.tail, topics.retained)):
             ends = first_ends(kafka, topic, partition_count(kafka, topic))
             reached = asyncio.Event()

@@ -6,10 +6,8 @@ import logging
 import threading
 from collections.abc import Callable
 
-from confluent_kafka import Consumer, KafkaException, Message
-
-from edge.gateway.kafka_clients import Config
-from telemetry.librdkafka import TOLD
+from kafkaio import Consumer, Kafka, KafkaException, Message
+from kafkaio.clients import Config, new_consumer
 
 log = logging.getLogger(__name__)
 
@@ -18,6 +16,7 @@ _AGAIN = 0.3  # seconds before it begins anew
 
 def stay_member(
     who: str,
+    kafka: Kafka,
     config: Config,
     stopping: threading.Event,
     work: Callable[[Consumer], None],
@@ -27,7 +26,8 @@ def stay_member(
 
     Args:
         who: For logs.
-        config: As `member_config` makes it.
+        kafka: The cluster.
+        config: As `group_settings` makes it.
         stopping: Set when it is to end.
         work: Subscribes, and works until `stopping`; whatever it raises, it is called again with a new consumer.
         let_go: Called when the work is over, before the group is left.
@@ -35,7 +35,7 @@ def stay_member(
     while not stopping.is_set():
         consumer = None
         try:
-            consumer = Consumer(config | TOLD)
+            consumer = new_consumer(kafka, config, logged=True)
             work(consumer)
         except KafkaException as error:  # fatal, such as being fenced
             log.warning("%s begins anew: %s", who, error)

@@ -14,8 +14,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from contracts.headers import Headers
 from contracts.publish_record import (
     MAX_ROUTES_BYTES,
@@ -31,7 +29,6 @@ from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.kafka_clients import place_of
 from edge.gateway.retained.writing import RetainedWriter
 from edge.gateway.tracing.tracer import Tracer
 from edge.mqtt.packets import Publish
@@ -39,6 +36,8 @@ from edge.mqtt.payload_format import is_as_indicated
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
 
@@ -226,7 +225,11 @@ class Ingress:
         if error is None and held.retained is not None and self.retaining is not None:
             packet = held.packet  # Where it stands, is known only now.
             self.retaining.append(
-                packet.topic, packet.payload, held.retained, *place_of(message), partial(self._finish, held)
+                packet.topic,
+                packet.payload,
+                held.retained,
+                *position_of(message),
+                partial(self._finish, held),
             )
         else:
             self._finish(held, error)

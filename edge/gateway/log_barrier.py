@@ -13,9 +13,9 @@ import threading
 from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
 
-from confluent_kafka import Consumer, KafkaException
-
-from edge.gateway.kafka_clients import consumer_config, end_offsets
+from kafkaio import Kafka, KafkaException
+from kafkaio.clients import new_consumer
+from kafkaio.offsets import end_offsets
 
 log = logging.getLogger(__name__)
 
@@ -65,11 +65,11 @@ class LogBarrier(Generic[Item]):
     """Holds items until the tail has reached the log's end as it was after they came; releases them in order."""
 
     def __init__(
-        self, kafka: str, topic: str, partitions: int, tail: Tail, release: Callable[[list[Item]], None]
+        self, kafka: Kafka, topic: str, partitions: int, tail: Tail, release: Callable[[list[Item]], None]
     ) -> None:  # fmt: skip
         """Begin; `release` gets, in the event loop, what may go on."""
         self._kafka = kafka
-        self._consumer = Consumer(consumer_config(kafka))
+        self._consumer = new_consumer(kafka)
         self._topic, self._partitions = topic, partitions
         self._tail = tail
         self._release = release
@@ -113,7 +113,7 @@ class LogBarrier(Generic[Item]):
                     self._stopping.wait(0.1)  # a refused connection fails at once; do not spin on it
                     # What a client learnt of a topic from a broker that was starting, it goes on believing for minutes.
                     self._consumer.close()
-                    self._consumer = Consumer(consumer_config(self._kafka))
+                    self._consumer = new_consumer(self._kafka)
                 else:
                     self._loop.call_soon_threadsafe(self._tail.when_reached, ends, self._reached)
                     break

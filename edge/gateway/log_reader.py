@@ -11,10 +11,8 @@ import logging
 import threading
 from collections.abc import Callable
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
-
-from edge.gateway.kafka_clients import consumer_config
-from telemetry.librdkafka import TOLD
+from kafkaio import Kafka, KafkaError, KafkaException, Message, TopicPartition
+from kafkaio.clients import new_consumer
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +26,7 @@ class LogReader:
     """One consumer, assigned by hand to given partitions from given offsets."""
 
     def __init__(
-        self, kafka: str, name: str, start: list[TopicPartition], take: Take, *, with_ends: bool = False
+        self, kafka: Kafka, name: str, start: list[TopicPartition], take: Take, *, with_ends: bool = False
     ) -> None:
         """Prepare to read from `start`; `take` is called in the event loop with each batch.
 
@@ -39,7 +37,7 @@ class LogReader:
             take: Gets the messages; those with an `error()` are ends of partitions.
             with_ends: Whether to tell when the end of a partition is reached.
         """
-        self._consumer = Consumer(consumer_config(kafka) | TOLD | {"enable.partition.eof": with_ends})
+        self._consumer = new_consumer(kafka, {"enable.partition.eof": with_ends}, logged=True)
         self._start = start
         self._take = take
         self._name = name

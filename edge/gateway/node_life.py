@@ -11,11 +11,11 @@ from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.exclusive.claims import ExclusiveClaims
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.kafka_clients import create_topics, partition_count
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.sessions.membership import member_name
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.source_marks import SourceMarks
+from kafkaio.topics import create_topics, partition_count
 
 
 class NodeLife:
@@ -28,7 +28,7 @@ class NodeLife:
             KafkaNotReadyError: Kafka does not answer, or lacks a topic.
         """
         self.config, self.counters = config, counters
-        self.node, self.kafka, self.topics = config.node, config.kafka, config.topics
+        self.node, self.kafka, self.topics = config.node, config.connection, config.topics
         create_topics(self.kafka, self.topics.of_node(self.node))
         self.sources = partition_count(self.kafka, self.topics.publishes)
         """Partitions of `tbmq.msg.all`."""

@@ -6,14 +6,13 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message
-
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
 from edge.gateway.appender import Appender
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.kafka_clients import place_of
 from edge.gateway.router_view import RouterView
+from kafkaio import KafkaError, Message
+from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
 
@@ -117,4 +116,4 @@ class Probing:
         if error is not None:
             log.warning("a probe was not written: %s", error)
             return
-        self._view.written(*place_of(message))
+        self._view.written(*position_of(message))

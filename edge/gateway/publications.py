@@ -9,16 +9,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from confluent_kafka import KafkaError, Message, Producer
-
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.shared_record import RecordHeaders
 from edge.gateway.fresh_headers import Header
-from edge.gateway.kafka_clients import place_of
 from edge.gateway.shares.writing import append_record
 from edge.gateway.state_reading import StaleStateError
+from kafkaio import KafkaError, Message, Producer
+from kafkaio.records import position_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +56,7 @@ def publish(
 
     def durable(number: int, error: KafkaError | None, message: Message) -> None:
         if error is None:
-            places[number] = place_of(message)
+            places[number] = position_of(message)
 
     retained = [number for number, one in enumerate(publications) if one.is_retained]
     for number, one in enumerate(publications):

@@ -10,9 +10,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message
-
 from edge.gateway.appender import Durable
+from kafkaio import KafkaError, Message
 
 
 class RecordsUnderWay:

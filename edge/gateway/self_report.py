@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contracts.publish_record import connection_headers
 from contracts.state_record import Authentication
 from edge.gateway.connection import Connection
-from edge.gateway.kafka_clients import partition_count
 from edge.gateway.node_life import NodeLife
 from edge.gateway.system_topics.history import History
 from edge.gateway.system_topics.node_state import NodeParts, NodeState, seen
@@ -15,6 +14,7 @@ from edge.gateway.system_topics.steady_records import SteadyRecords
 from edge.gateway.system_topics.system_topics import SystemTopics
 from edge.gateway.way_in import WayIn
 from edge.mqtt.protocol import ProtocolVersion
+from kafkaio.topics import partition_count
 
 
 class SelfReport:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import cast
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
-
-from edge.gateway.kafka_clients import consumer_config
+from kafkaio import Kafka, KafkaError, KafkaException, Message, TopicPartition
+from kafkaio.clients import new_consumer
 
 _STEP = 10.0  # seconds for Kafka to answer
 _ANSWER = 5.0  # seconds for Kafka to tell an end
@@ -18,14 +17,14 @@ class StaleStateError(Exception):
     """What is known of a partition is not, or no longer, all there is: it has to be loaded again."""
 
 
-def read_state(kafka: str, topic: str, partition: int, end: int, start: int = 0) -> Iterator[Message]:
+def read_state(kafka: Kafka, topic: str, partition: int, end: int, start: int = 0) -> Iterator[Message]:
     """The committed records of a partition, from an offset up to an end (exclusive), as `log_end` tells it.
 
     Raises:
         KafkaException: Kafka does not answer.
         StaleStateError: The same, or another writer's transaction is still open.
     """
-    consumer = Consumer(consumer_config(kafka) | {"enable.partition.eof": True})
+    consumer = new_consumer(kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(topic, partition, start)])
     try:
         while True:
@@ -45,7 +44,7 @@ def read_state(kafka: str, topic: str, partition: int, end: int, start: int = 0)
         consumer.close()
 
 
-def log_end(kafka: str, topic: str, partition: int) -> int:
+def log_end(kafka: Kafka, topic: str, partition: int) -> int:
     """Where a partition's next record will stand, whether those before it are committed or not.
 
     Raises:
@@ -54,7 +53,7 @@ def log_end(kafka: str, topic: str, partition: int) -> int:
     return _offset_at(kafka, topic, partition, _LATEST)
 
 
-def log_since(kafka: str, topic: str, partition: int, at_ms: int) -> int | None:
+def log_since(kafka: Kafka, topic: str, partition: int, at_ms: int) -> int | None:
     """Where a partition's first record of this time (ms since 1970) or a later one stands; None if there is none.
 
     Raises:
@@ -64,9 +63,9 @@ def log_since(kafka: str, topic: str, partition: int, at_ms: int) -> int | None:
     return None if offset < 0 else offset
 
 
-def _offset_at(kafka: str, topic: str, partition: int, at_ms: int) -> int:
+def _offset_at(kafka: Kafka, topic: str, partition: int, at_ms: int) -> int:
     # A client of its own: one that has seen Kafka restart may be told for ever that its leader epoch is old.
-    consumer = Consumer(consumer_config(kafka) | {"isolation.level": "read_uncommitted"})
+    consumer = new_consumer(kafka, {"isolation.level": "read_uncommitted"})
     try:
         [found] = consumer.offsets_for_times([TopicPartition(topic, partition, at_ms)], timeout=_ANSWER)
     finally:

@@ -10,8 +10,6 @@ import logging
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
-from confluent_kafka import KafkaError, Message
-
 from contracts import session_event, subscription_record
 from contracts.kafka_topics import subscription_partition
 from contracts.session_event import APPLICATION, Granted, SessionEvent, Subscribed, Unsubscribed
@@ -35,6 +33,7 @@ from edge.gateway.source_marks import SourceMarks
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio import KafkaError, Message
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,6 @@ import contextlib
 import logging
 from collections.abc import Callable
 
-from confluent_kafka import Message, TopicPartition
-
 from contracts import subscription_record
 from contracts.errors import RecordError
 from contracts.route_table import routes_of
@@ -20,10 +18,11 @@ from contracts.subscription_record import NODE_KIND
 from edge.gateway.counters import Counters
 from edge.gateway.exclusive.claims import ExclusiveClaims
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.kafka_clients import place_of
 from edge.gateway.log_barrier import Positions
 from edge.gateway.log_reader import LogReader
 from edge.gateway.shares.groups import ShareGroups
+from kafkaio import Kafka, Message, TopicPartition
+from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +31,7 @@ class SubscriptionTail:
     """Reads the subscription log from its beginning and keeps up with it."""
 
     def __init__(
-        self, kafka: str, topic: str, partitions: int, node: str, fresh: FreshRoutes, counters: Counters,
+        self, kafka: Kafka, topic: str, partitions: int, node: str, fresh: FreshRoutes, counters: Counters,
         shares: ShareGroups | None = None, ended: Callable[[str, str], None] | None = None,
         claims: ExclusiveClaims | None = None,
     ) -> None:  # fmt: skip
@@ -86,7 +85,7 @@ class SubscriptionTail:
     def _take(self, batch: list[Message]) -> None:
         positions = self._positions.next
         for message in batch:
-            partition, offset = place_of(message)
+            partition, offset = position_of(message)
             if message.error() is not None:
                 positions[partition] = offset  # the end: also past offsets that hold no record
                 continue

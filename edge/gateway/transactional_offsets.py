@@ -11,7 +11,7 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+from kafkaio import KafkaError, KafkaException, Producer, TopicPartition
 
 _LENIENCE = 2.0  # seconds beyond the timeout, in which librdkafka may still keep it by itself
 

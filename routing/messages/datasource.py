@@ -15,6 +15,7 @@ from pyspark.sql.types import StructType
 
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import MESSAGES_TABLE_DDL
+from kafkaio import Kafka
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.datasource import required_option
 
@@ -64,7 +65,7 @@ class MessageRange(InputPartition):
 class MqttMessagesReader(DataSourceReader):
     """One reader for each partition of `tbmq.msg.all`."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topic: str
     schema: StructType
     start: Moment

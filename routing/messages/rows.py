@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from confluent_kafka import Message
-
 from contracts import headers as h
 from contracts.errors import RecordError
 from contracts.message_table import HIGHEST_AT_MS
 from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import decode_routes
 from contracts.will_record import WILL
+from kafkaio import Message
 from routing.moments import record_time
 from routing.routes.kafka import RouteLog
 

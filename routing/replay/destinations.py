@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 from pyspark.sql import DataFrame
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
+from kafkaio import Kafka, KafkaError, KafkaException, NewTopic
+from kafkaio.clients import new_admin
 from routing.errors import ReplayError
 from routing.routes.kafka import RouteLog
-from telemetry.librdkafka import QUIET
 
 _SECONDS_TO_CREATE = 60.0
 _KEPT_MS = 7 * 86_400_000
@@ -25,7 +23,7 @@ def destinations(records: DataFrame) -> set[str]:
     return {row.topic for row in records.select("topic").distinct().collect()}
 
 
-def create_missing(bootstrap: str, wanted: Iterable[str], source: KafkaTopics, into: KafkaTopics) -> None:
+def create_missing(bootstrap: Kafka, wanted: Iterable[str], source: KafkaTopics, into: KafkaTopics) -> None:
     """Create those that are missing: a log with as many partitions as the one it stands for, others with one.
 
     Raises:
@@ -40,7 +38,7 @@ def create_missing(bootstrap: str, wanted: Iterable[str], source: KafkaTopics, i
         new.append(NewTopic(name, partitions, _BROKER_DEFAULT, config=config))
     if not new:
         return
-    admin = AdminClient(QUIET | {"bootstrap.servers": bootstrap})
+    admin = new_admin(bootstrap)
     for name, created in admin.create_topics(new, operation_timeout=_SECONDS_TO_CREATE).items():
         try:
             created.result()

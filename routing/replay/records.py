@@ -13,6 +13,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody 
 
 from contracts.archive import DELTA_CLASS, DELTA_LOG, DELTA_PACKAGE, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.errors import ReplayError
 from routing.moments import Moment, record_time
 from routing.records import source_options
@@ -23,7 +24,7 @@ _SLACK = timedelta(days=1)
 
 def read_range(
     spark: SparkSession,
-    bootstrap: str,
+    bootstrap: Kafka,
     topics: KafkaTopics,
     starts: Mapping[int, int],
     ends: Mapping[int, int],

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.pipeline import route
 from routing.replay.records import read_archive, read_range
@@ -31,7 +32,7 @@ class Replay:
     """Messages and tables of one cluster. Nothing is read before a DataFrame is used, but offsets."""
 
     spark: SparkSession
-    kafka: str
+    kafka: Kafka
     """Bootstrap servers."""
     topics: KafkaTopics = field(default_factory=KafkaTopics)
     archive: str | None = None

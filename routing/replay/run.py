@@ -19,6 +19,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.errors import ReplayError
 from routing.moments import Moment
 from routing.pipeline import route
@@ -38,7 +39,7 @@ _WATCH_SECONDS = 0.5
 class ReplayRequest:
     """What somebody wants replayed."""
 
-    kafka: str
+    kafka: Kafka
     source: str
     """The prefix of the Kafka topics to read."""
     into: str

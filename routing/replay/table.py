@@ -10,6 +10,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
+from kafkaio import Kafka
 from routing.moments import LATEST, Moment, encode_offsets
 from routing.routes.assumptions import Assumptions
 from routing.routes.datasource import MqttRoutes
@@ -42,7 +43,7 @@ class ChosenTable:
 
 def choose_table(
     spark: SparkSession,
-    kafka: str,
+    kafka: Kafka,
     topics: KafkaTopics,
     as_of: str = LATEST,
     assumptions: Assumptions = Assumptions(),  # noqa: B008 - it is frozen

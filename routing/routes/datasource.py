@@ -20,6 +20,7 @@ from pyspark.sql.types import StructType
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from contracts.route_table import ROUTES_TABLE_DDL
+from kafkaio import Kafka
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.assumptions import Assumptions
 
@@ -120,7 +121,7 @@ class MqttRoutesReader(DataSourceReader):
     """One reader for each partition of `tbmq.client.subscriptions`."""
 
     def __init__(
-        self, bootstrap: str, topics: KafkaTopics, directory: Path, shapes: Collection[str] | None
+        self, bootstrap: Kafka, topics: KafkaTopics, directory: Path, shapes: Collection[str] | None
     ) -> None:
         self._bootstrap = bootstrap
         self._topics = topics

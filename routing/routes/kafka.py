@@ -10,12 +10,20 @@ import functools
 import time
 from collections.abc import Iterator
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
-
+from kafkaio import (
+    AdminClient,
+    ConfigResource,
+    Consumer,
+    Kafka,
+    KafkaError,
+    KafkaException,
+    Message,
+    TopicCollection,
+    TopicPartition,
+)
+from kafkaio.clients import new_admin, new_consumer
 from routing.errors import RouteTableError
 from routing.routes.changes import Latest
-from telemetry.librdkafka import QUIET
 
 SECONDS_TO_ANSWER = 10.0
 """How long Kafka may take for a metadata request; the job waits for a Kafka that is gone, a reader does not."""
@@ -28,7 +36,7 @@ _NO_LEADER = (
     KafkaError.UNKNOWN_TOPIC_OR_PART,
     KafkaError._UNKNOWN_PARTITION,
 )
-_SETTINGS = QUIET | {
+_SETTINGS = {
     "group.id": "unused",  # The client insists on one; nothing is ever committed.
     "enable.auto.commit": False,
     "enable.partition.eof": True,
@@ -45,7 +53,7 @@ _SETTINGS = QUIET | {
 class RouteLog:
     """`tbmq.client.subscriptions`, or another Kafka topic, as a log."""
 
-    def __init__(self, bootstrap: str, topic: str) -> None:
+    def __init__(self, bootstrap: Kafka, topic: str) -> None:
         self.bootstrap = bootstrap
         self.topic = topic
 
@@ -148,7 +156,7 @@ class RouteLog:
         if start >= end:
             return
         # A client of its own: the one that is kept may be assigned anew while these are still taken.
-        consumer = Consumer(_SETTINGS | {"bootstrap.servers": self.bootstrap})
+        consumer = new_consumer(self.bootstrap, _SETTINGS)
         try:
             consumer.assign([TopicPartition(self.topic, partition, start)])
             yield from self._messages(consumer, end)
@@ -181,11 +189,11 @@ class RouteLog:
 
 
 @functools.cache
-def _consumer(bootstrap: str) -> Consumer:
-    return Consumer(_SETTINGS | {"bootstrap.servers": bootstrap})
+def _consumer(bootstrap: Kafka) -> Consumer:
+    return new_consumer(bootstrap, _SETTINGS)
 
 
-def _identity(bootstrap: str, topic: str) -> tuple[str, str]:
+def _identity(bootstrap: Kafka, topic: str) -> tuple[str, str]:
     try:
         admin = _admin(bootstrap)
         found = admin.describe_topics(TopicCollection([topic]), request_timeout=SECONDS_TO_ANSWER)
@@ -197,10 +205,10 @@ def _identity(bootstrap: str, topic: str) -> tuple[str, str]:
 
 
 @functools.cache
-def _admin(bootstrap: str) -> AdminClient:
-    return AdminClient(QUIET | {"bootstrap.servers": bootstrap})
+def _admin(bootstrap: Kafka) -> AdminClient:
+    return new_admin(bootstrap)
 
 
 @functools.cache
-def _cluster(bootstrap: str) -> str:
+def _cluster(bootstrap: Kafka) -> str:
     return str(_admin(bootstrap).describe_cluster(request_timeout=SECONDS_TO_ANSWER).result().cluster_id)

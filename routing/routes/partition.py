@@ -19,6 +19,7 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KEY, PROBE_KIND
+from kafkaio import Kafka
 from routing.errors import RouteTableError
 from routing.routes import snapshot as snapshots
 from routing.routes.changes import read_changes
@@ -63,7 +64,7 @@ _log = logging.getLogger(__name__)
 class RoutePartition:
     """One partition of `tbmq.client.subscriptions`, and where its snapshot is kept."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topics: KafkaTopics
     partition: int
     directory: Path

@@ -23,6 +23,7 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.errors import PastTableError
 from routing.routes.assumptions import NOWHERE
 from routing.routes.changes import Latest, read_changes
@@ -55,7 +56,7 @@ class Evidence:
 class PastPartition:
     """One partition of the table as of an offset, with assumptions."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topics: KafkaTopics
     partition: int
     end: int

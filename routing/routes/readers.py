@@ -13,6 +13,7 @@ from pyspark.sql.streaming.datasource import ReadLimit, SupportsTriggerAvailable
 from pyspark.sql.types import StructType
 
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from routing.moments import Moment
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
@@ -34,7 +35,7 @@ class LogPart(InputPartition):
 class PastReader(DataSourceReader):
     """The table as of a moment, which is resolved once: however often it is read, its versions are the same."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topics: KafkaTopics
     schema: StructType | None
     """Of subscriptions; None where routes are asked for."""
@@ -68,7 +69,7 @@ class PastReader(DataSourceReader):
 class ChangesReader(DataSourceReader):
     """The log itself, from one moment to another."""
 
-    bootstrap: str
+    bootstrap: Kafka
     topics: KafkaTopics
     schema: StructType
     start: Moment
@@ -88,7 +89,7 @@ class ChangesReader(DataSourceReader):
 class ChangesStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
     """The log as it grows. Its offsets, as Spark keeps them: partition, as text → the first offset not read."""
 
-    def __init__(self, bootstrap: str, topics: KafkaTopics, schema: StructType, start: Moment) -> None:
+    def __init__(self, bootstrap: Kafka, topics: KafkaTopics, schema: StructType, start: Moment) -> None:
         self._bootstrap, self._topics, self._schema, self._start = bootstrap, topics, schema, start
         self._goal: dict[str, int] | None = None
 
@@ -133,6 +134,8 @@ def _as_text(offsets: dict[int, int]) -> dict[str, int]:
     return {str(number): offset for number, offset in offsets.items()}
 
 
-def _changes(bootstrap: str, topics: KafkaTopics, schema: StructType, part: Any) -> Iterator[pa.RecordBatch]:
+def _changes(
+    bootstrap: Kafka, topics: KafkaTopics, schema: StructType, part: Any
+) -> Iterator[pa.RecordBatch]:
     rows = change_rows(RouteLog(bootstrap, topics.subscriptions), part.partition, part.start, part.end)
     return batches_of(rows, to_arrow_schema(schema, timezone="UTC"))

@@ -15,6 +15,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.archive.destination import Archive, ArchiveDestination, ArchiveWriter
@@ -45,7 +46,7 @@ SPARK_SETTINGS: SparkSettings = {
 class Settings:
     """What the command line says."""
 
-    kafka: str
+    kafka: Kafka
     archive: str
     topics: KafkaTopics
     trigger: str = "microbatch"

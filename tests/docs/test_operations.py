@@ -12,7 +12,7 @@ from typer.main import get_command
 
 from admin.cli.main import app
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway import kafka_clients
+from kafkaio import topics as kafka_clients
 from routing import generations, supervision
 from sinks import log
 from tests.docs.deployment.product import DEPLOY, METRICS_PORT, admin_port, gateway_ports, gateway_variables

@@ -10,8 +10,8 @@ from confluent_kafka import Consumer, TopicPartition
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.kafka_clients import create_topics
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
+from kafkaio.topics import create_topics
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import Peer

@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 
 import pytest
-from confluent_kafka import Producer
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
@@ -17,10 +16,10 @@ from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
-from edge.gateway.kafka_clients import producer_config
 from edge.mqtt.packets import Publish, Subscribe, Subscription, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
+from kafkaio.clients import new_producer
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1, V5, Peer, eventually, sibling, within
 from tests.live.raw import raw_connection
@@ -361,7 +360,7 @@ async def test_many_at_once_to_a_client_that_takes_its_time(
 ) -> None:
     """More than may wait for a client, and it gets them all, at each QoS; meanwhile others are served."""
     count = 12_000
-    producer = Producer(producer_config(stack.kafka))
+    producer = new_producer(stack.kafka)
     names = KafkaTopics()
     for number in range(count):
         record = PublishRecord(f"{topic}/{number}", b"%d" % number, qos=2, retain=True)

@@ -14,9 +14,6 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient
-
 from contracts import shared_record
 from contracts.application_shares import EntityMarks, consumer_group, share_target, source_of
 from contracts.errors import RecordError
@@ -25,20 +22,24 @@ from contracts.topics import ShareFilter
 from edge.gateway.application_shares.dispatch import Delivery, EntityPartition
 from edge.gateway.application_shares.members import Members
 from edge.gateway.counters import Counters
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.group_member import is_record
-from edge.gateway.kafka_clients import (
-    create_topics,
-    member_config,
-    place_of,
-    record_headers,
-    transaction_config,
-)
 from edge.gateway.shares.strategies import Strategies
 from edge.gateway.shares.writing import append_record
 from edge.gateway.state_reading import StaleStateError
 from edge.gateway.transactional_offsets import send_offsets
-from telemetry.librdkafka import QUIET, TOLD
+from kafkaio import (
+    Consumer,
+    Kafka,
+    KafkaException,
+    Message,
+    Producer,
+    TopicCollection,
+    TopicPartition,
+)
+from kafkaio.clients import group_settings, new_admin, new_consumer, new_transactional_producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.records import position_of, record_headers
+from kafkaio.topics import create_topics
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ _FAILURES = (KafkaException, BufferError, KafkaNotReadyError, StaleStateError)
 class EntitySetting:
     """What all dispatchers of a gateway work with."""
 
-    kafka: str
+    kafka: Kafka
     topics: KafkaTopics
     node: str
     name: str
@@ -127,11 +128,12 @@ class EntityDispatcher:
         self._partitions.clear()
         self._known.clear()
         self._topic_id = _topic_id(setting.kafka, self._topic)
-        config = transaction_config(setting.kafka, f"{self._group}@{setting.node}")
-        producer = Producer(config | {"transaction.timeout.ms": _TIMEOUT_MS})
+        producer = new_transactional_producer(
+            setting.kafka, f"{self._group}@{setting.node}", {"transaction.timeout.ms": _TIMEOUT_MS}
+        )
         producer.init_transactions(_STEP)
-        consumer = Consumer(
-            member_config(setting.kafka, self._group, setting.name, setting.session_timeout_ms) | TOLD
+        consumer = new_consumer(
+            setting.kafka, group_settings(self._group, setting.name, setting.session_timeout_ms), logged=True
         )
         try:
             consumer.subscribe(
@@ -181,7 +183,7 @@ class EntityDispatcher:
             messages = []
             taking: dict[int, EntityPartition] = {}
             for record in records:
-                number, offset = place_of(record)
+                number, offset = position_of(record)
                 partition = self._partitions.get(number)
                 if partition is None:
                     continue  # another gateway's by now
@@ -252,8 +254,8 @@ class EntityDispatcher:
         self._setting.counters.poison_records += unreadable
 
 
-def _topic_id(kafka: str, topic: str) -> str:
-    admin = AdminClient(QUIET | {"bootstrap.servers": kafka})  # it must outlive its answer
+def _topic_id(kafka: Kafka, topic: str) -> str:
+    admin = new_admin(kafka)  # it must outlive its answer
     found = admin.describe_topics(TopicCollection([topic]), request_timeout=_STEP)
     return str(found[topic].result().topic_id)
 

@@ -12,15 +12,15 @@ import logging
 import time
 from collections.abc import Collection
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-
 from contracts.application_shares import consumer_group, share_target
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import ShareFilter, parse_share
 from edge.gateway.application_shares.turns import Refused
-from edge.gateway.kafka_clients import consumer_config, end_offsets, transaction_config
 from edge.gateway.transactional_offsets import send_offsets
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer, new_transactional_producer
+from kafkaio.offsets import end_offsets
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +32,7 @@ _ATTEMPTS = 3  # an attempt fails when another gateway makes its own at the same
 class Entities:
     """What of them is there."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self._kafka, self._topics = kafka, topics
         self._found: dict[str, float] = {}
 
@@ -73,7 +73,7 @@ class Entities:
         topic = self._topics.application_share_prefix + target
         group = consumer_group(self._topics.prefix, share.group, target)
         # A client of its own each time: one that was told that a topic is unknown goes on believing it.
-        consumer = Consumer(consumer_config(self._kafka) | {"group.id": group})
+        consumer = new_consumer(self._kafka, {"group.id": group})
         try:
             found = consumer.list_topics(topic, timeout=_ANSWER).topics[topic]
             if found.error is not None:
@@ -92,7 +92,7 @@ class Entities:
             consumer.close()
 
     def _commit_ends(self, consumer: Consumer, topic: str, partitions: int, group: str) -> None:
-        producer = Producer(transaction_config(self._kafka, f"{group}@begin"))
+        producer = new_transactional_producer(self._kafka, f"{group}@begin")
         producer.init_transactions(_ANSWER)  # whoever began earlier has committed by now, or never will
         if _has_begun(consumer, topic, partitions):
             return

@@ -7,8 +7,6 @@ import logging
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from confluent_kafka import KafkaException
-
 from contracts.application_progress import Progress
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import ApplicationProgress, Granted, SessionEvent
@@ -19,12 +17,13 @@ from edge.gateway.applications.reporting import Reporting
 from edge.gateway.applications.topics import ApplicationTopics
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.feeds import Feeds
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.persistence.sender import Sender
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.states import State
+from kafkaio import Kafka, KafkaException
+from kafkaio.errors import KafkaNotReadyError
 
 log = logging.getLogger(__name__)
 
@@ -35,7 +34,7 @@ class Applications(Feeds[ApplicationFeed]):
     """The feeds of this gateway's persistent applications."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, properties: Mapping[str, str], bounds: Bounds, counters: Counters,
+        self, kafka: Kafka, topics: KafkaTopics, properties: Mapping[str, str], bounds: Bounds, counters: Counters,
         local: LocalSubscriptions[Connection], marks: SourceMarks,
         tell: Callable[[str, SessionEvent, Durable | None], None],
     ) -> None:  # fmt: skip

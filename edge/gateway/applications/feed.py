@@ -13,8 +13,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 
-from confluent_kafka import Message as KafkaMessage
-
 from contracts import probe_record
 from contracts.application_progress import Progress
 from contracts.errors import RecordError
@@ -25,9 +23,10 @@ from edge.gateway.applications.pacing import Pace
 from edge.gateway.applications.reading import Reading, Verdict
 from edge.gateway.applications.reporting import Reporting
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import place_of, record_headers
 from edge.gateway.persistence.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
+from kafkaio import Message as KafkaMessage
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -105,7 +104,7 @@ class ApplicationFeed:
         """The next record of the topic; `pump` when there are no more for now."""
         if self._is_over:
             return
-        _, offset = place_of(record)
+        _, offset = position_of(record)
         headers = record_headers(record)
         if probe_record.is_answer(headers):
             self.reading.skip(offset)  # The router asks itself how far it has written.

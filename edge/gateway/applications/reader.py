@@ -14,10 +14,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
-
-from edge.gateway.kafka_clients import consumer_config
-from telemetry.librdkafka import TOLD
+from kafkaio import Kafka, KafkaException, Message, TopicPartition
+from kafkaio.clients import new_consumer
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +48,7 @@ class SharedReader:
 
     def __init__(
         self,
-        kafka: str,
+        kafka: Kafka,
         name: str,
         fetch_wait_ms: int,
         take: Callable[[SharedReader, int, list[Message]], None],
@@ -69,7 +67,7 @@ class SharedReader:
             "queued.min.messages": 5_000,
             "queued.max.messages.kbytes": 8_192,
         }
-        self._consumer = Consumer(consumer_config(kafka) | TOLD | config)
+        self._consumer = new_consumer(kafka, config, logged=True)
         self._take = take
         self._loop = asyncio.get_running_loop()
         self._commands: queue.SimpleQueue[_Command] = queue.SimpleQueue()

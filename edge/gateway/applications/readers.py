@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
-from confluent_kafka import Message
-
 from edge.gateway.applications.reader import SharedReader, Step
+from kafkaio import Kafka, Message
 
 TOPICS_PER_READER = 500
 """A consumer has some five threads of its own. But each fetch names all its topics, so many of them cost Kafka time."""
@@ -38,7 +37,7 @@ class _Entry:
 class Readers:
     """Topic → who reads it, and for whom."""
 
-    def __init__(self, kafka: str, topics_per_reader: int = TOPICS_PER_READER) -> None:
+    def __init__(self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER) -> None:
         self._kafka = kafka
         self._topics_per_reader = topics_per_reader
         self._loads: dict[SharedReader, int] = {}

@@ -11,11 +11,10 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from confluent_kafka import KafkaError, Message
-
 from contracts.session_event import ApplicationProgress, SessionEvent
 from edge.gateway.appender import Durable
 from edge.gateway.applications.reading import Reading
+from kafkaio import KafkaError, Message
 
 INTERVAL = 0.1
 """Seconds for which acknowledgements gather; what a crash of the gateway makes come again, with DUP."""

@@ -11,11 +11,11 @@ import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from confluent_kafka import Consumer, KafkaException, TopicPartition
-
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import consumer_config, create_topics
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import create_topics
 
 _LATEST = -1  # as a time: what Kafka takes for its latest
 _AT_ONCE = 500  # topics in one request
@@ -33,7 +33,7 @@ class _Question:
 class ApplicationTopics:
     """Makes topics, and knows their ends."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, properties: Mapping[str, str]) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, properties: Mapping[str, str]) -> None:
         self._kafka, self._topics = kafka, topics
         self._properties = properties
         self._questions: list[_Question] = []
@@ -104,7 +104,7 @@ class ApplicationTopics:
         """Ask for the ends of some topics; fails when one of them is not known to Kafka."""
         wanted = [TopicPartition(name, 0, _LATEST) for name in unknown]
         # A client of its own each time: one that was told that a topic is unknown goes on believing it.
-        consumer = Consumer(consumer_config(self._kafka))
+        consumer = new_consumer(self._kafka)
         try:
             found = consumer.offsets_for_times(wanted, timeout=_ANSWER)
         finally:

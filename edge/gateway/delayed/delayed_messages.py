@@ -8,7 +8,7 @@ from edge.gateway.delayed.delaying import Delaying
 from edge.gateway.delayed.quota import Quota, quota_reader
 from edge.gateway.delayed.timekeeper import Timekeeper, TimekeeperSetting
 from edge.gateway.fresh_headers import FreshHeaders
-from edge.gateway.kafka_clients import partition_count
+from kafkaio.topics import partition_count
 
 
 class DelayedMessages:

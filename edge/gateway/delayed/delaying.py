@@ -5,8 +5,6 @@ from __future__ import annotations
 import uuid
 from dataclasses import replace
 
-from confluent_kafka import Message
-
 from contracts import delayed_record
 from contracts.errors import TopicError
 from contracts.partitioner import partition_of
@@ -14,9 +12,10 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
 from edge.gateway.delayed.quota import Quota
 from edge.gateway.ingress import Detour
-from edge.gateway.kafka_clients import place_of
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio import Message
+from kafkaio.records import position_of
 
 
 class Delaying:
@@ -67,7 +66,7 @@ class Delaying:
 
     def _done(self, key: bytes, message: Message | None) -> None:
         if message is not None:
-            partition, offset = place_of(message)
+            partition, offset = position_of(message)
             self._ends[partition] = max(self._ends.get(partition, 0), offset + 1)
         elif self._quota is not None:
             self._quota.remove(key)

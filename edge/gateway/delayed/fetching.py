@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import cast
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
-
-from edge.gateway.kafka_clients import consumer_config
 from edge.gateway.state_reading import StaleStateError
+from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
+from kafkaio.clients import new_consumer
 
 _STEP = 10.0  # seconds for Kafka to answer
 _NEAR = 200  # offsets that are read over rather than sought: a fetch brings as many anyhow
@@ -17,7 +16,7 @@ _NEAR = 200  # offsets that are read over rather than sought: a fetch brings as 
 class Fetching:
     """One consumer, for whatever partition is asked for."""
 
-    def __init__(self, kafka: str, topic: str) -> None:
+    def __init__(self, kafka: Kafka, topic: str) -> None:
         self._kafka, self._topic = kafka, topic
         self._consumer: Consumer | None = None
 
@@ -29,7 +28,7 @@ class Fetching:
             StaleStateError: Kafka does not answer.
         """
         if self._consumer is None:
-            self._consumer = Consumer(consumer_config(self._kafka) | {"enable.partition.eof": True})
+            self._consumer = new_consumer(self._kafka, {"enable.partition.eof": True})
         consumer, found = self._consumer, {}
         position: int | None = None
         for wanted in sorted(offsets):

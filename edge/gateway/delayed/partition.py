@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import logging
 
-from confluent_kafka import Message, Producer
-
 from contracts import delayed_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from edge.gateway.delayed.agenda import Agenda
-from edge.gateway.kafka_clients import place_of, record_headers, transaction_config
 from edge.gateway.state_reading import StaleStateError, log_end, read_state
+from kafkaio import Kafka, Message, Producer
+from kafkaio.clients import new_transactional_producer
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -26,7 +26,7 @@ _TIMEOUT_MS = 10_000  # after which Kafka rolls back by itself what a timekeeper
 class DelayedPartition:
     """A partition that the group has given to this gateway."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, number: int) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, number: int) -> None:
         self.number = number
         self.agenda = Agenda()
         self.next_offset = 0
@@ -59,8 +59,9 @@ class DelayedPartition:
         """
         self.close()
         topic = self._topics.delayed
-        config = transaction_config(self._kafka, f"{topic}-{self.number}")
-        producer = Producer(config | {"transaction.timeout.ms": _TIMEOUT_MS})
+        producer = new_transactional_producer(
+            self._kafka, f"{topic}-{self.number}", {"transaction.timeout.ms": _TIMEOUT_MS}
+        )
         producer.init_transactions(_STEP)
         self.agenda = Agenda()
         self.next_offset = end = log_end(self._kafka, topic, self.number)
@@ -71,7 +72,7 @@ class DelayedPartition:
 
     def take(self, message: Message) -> None:
         """Take a record of the partition."""
-        _, offset = place_of(message)
+        _, offset = position_of(message)
         self.next_offset = max(self.next_offset, offset + 1)
         key = message.key() or b""
         value = message.value()

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from confluent_kafka import Message, TopicPartition
-
 from edge.gateway.log_reader import LogReader
+from kafkaio import Kafka, Message, TopicPartition
 
 
 class Quota:
@@ -43,7 +42,7 @@ class Quota:
                 self.add(key)
 
 
-def quota_reader(kafka: str, topic: str, partitions: int, quota: Quota) -> LogReader:
+def quota_reader(kafka: Kafka, topic: str, partitions: int, quota: Quota) -> LogReader:
     """What keeps a quota up to date; it reads all delayed messages, so only a limit has one."""
     start = [TopicPartition(topic, number, 0) for number in range(partitions)]
     return LogReader(kafka, "delayed-quota", start, quota.take)

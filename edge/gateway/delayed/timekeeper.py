@@ -12,8 +12,6 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
-
 from contracts import delayed_record, publish_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
@@ -23,10 +21,12 @@ from edge.gateway.delayed.fetching import Fetching
 from edge.gateway.delayed.partition import DelayedPartition
 from edge.gateway.fresh_headers import FreshHeaders, RoutesTooLargeError
 from edge.gateway.group_member import is_record, stay_member
-from edge.gateway.kafka_clients import member_config, place_of, record_headers
 from edge.gateway.publications import Publication, publish
 from edge.gateway.shares.writing import append_record
 from edge.gateway.state_reading import StaleStateError
+from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
+from kafkaio.clients import group_settings
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ _FAILURES = (KafkaException, BufferError, StaleStateError)
 class TimekeeperSetting:
     """Where a timekeeper finds what it works with."""
 
-    kafka: str
+    kafka: Kafka
     topics: KafkaTopics
     name: str
     """Under which it is a member of the group."""
@@ -95,8 +95,10 @@ class Timekeeper:
 
     def _run(self) -> None:
         setting, group = self._setting, timekeepers_group(self._topics.prefix)
-        config = member_config(setting.kafka, group, setting.name, setting.session_timeout_ms)
-        stay_member("the timekeeper", config, self._stopping, self._keep_time, self._let_go_of_all)
+        config = group_settings(group, setting.name, setting.session_timeout_ms)
+        stay_member(
+            "the timekeeper", setting.kafka, config, self._stopping, self._keep_time, self._let_go_of_all
+        )
 
     def _let_go_of_all(self) -> None:
         wait(self._loading.values())
@@ -126,7 +128,7 @@ class Timekeeper:
     def _take(self, message: Message) -> None:
         if not is_record(message, "timekeeper"):
             return
-        number, offset = place_of(message)
+        number, offset = position_of(message)
         partition = self._partitions.get(number)
         # What came of a partition that was not loaded yet is read again, from where it was loaded to.
         if partition is not None and number not in self._loading and offset >= partition.next_offset:
@@ -202,7 +204,7 @@ class Timekeeper:
         for message, (topic, _), routes in zip(messages, wanted, headers, strict=True):
             key, value = message.key() or b"", message.value() or b""
             if isinstance(routes, RoutesTooLargeError):
-                _, offset = place_of(message)
+                _, offset = position_of(message)
                 partition.agenda.put(key, now_ms + _POSTPONED_MS, offset, len(value))
                 continue
             found = delayed_record.published_headers(record_headers(message), now_ms, self._setting.node)

@@ -12,8 +12,6 @@ import logging
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from confluent_kafka import KafkaError, Message
-
 from contracts import session_event
 from contracts.session_event import SessionEvent, Subscribed, Unsubscribed
 from contracts.shared_record import is_group
@@ -25,6 +23,7 @@ from edge.gateway.exclusive.claims import CLAIMED, HELD, ExclusiveClaims
 from edge.mqtt.events import SubscribeReceived
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from kafkaio import KafkaError, Message
 
 log = logging.getLogger(__name__)
 

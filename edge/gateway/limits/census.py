@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from confluent_kafka import Consumer, TopicPartition
-
 from contracts.session_census import Census, decode
-from edge.gateway.kafka_clients import consumer_config
+from kafkaio import Kafka, TopicPartition
+from kafkaio.clients import new_consumer
 
 _ANSWER = 2.0  # seconds; the owner's thread waits for it
 
@@ -15,11 +14,10 @@ _ANSWER = 2.0  # seconds; the owner's thread waits for it
 class CensusReader:
     """For one thread."""
 
-    def __init__(self, kafka: str, group: str, topic: str, partitions: int) -> None:
+    def __init__(self, kafka: Kafka, group: str, topic: str, partitions: int) -> None:
         """Args: the owners' group, and the topic of whose partitions it commits offsets."""
         # Past what transactions have open: a writer that died in one must not hold up everybody who connects.
-        config = consumer_config(kafka) | {"group.id": group, "isolation.level": "read_uncommitted"}
-        self._consumer = Consumer(config)
+        self._consumer = new_consumer(kafka, {"group.id": group, "isolation.level": "read_uncommitted"})
         self._topic, self._partitions = topic, partitions
 
     def read(self, without: Collection[int]) -> Census:

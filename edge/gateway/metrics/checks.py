@@ -8,14 +8,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable
 
-from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
-
+from kafkaio import AdminClient, Kafka, KafkaException
+from kafkaio.clients import new_admin
+from kafkaio.log_lag import LogLag
 from stores import StoreError, open_store
 from stores.port import Store
 from telemetry.health import Failure
-from telemetry.librdkafka import QUIET
-from telemetry.log_lag import LogLag
 
 STALLED_SECONDS = 5.0
 """Kafka may take so long for an append; a broker's leader that moves takes a second or two."""
@@ -31,7 +29,7 @@ _SECONDS_TO_ANSWER = 4.0
 class KafkaCheck:
     """Whether Kafka takes and tells: no append waits too long, and a question about the topic is answered now."""
 
-    def __init__(self, kafka: str, topic: str, stalled_for: Callable[[], float]) -> None:
+    def __init__(self, kafka: Kafka, topic: str, stalled_for: Callable[[], float]) -> None:
         """Args: `stalled_for` tells for how many seconds appends have waited in vain."""
         self._kafka, self._topic = kafka, topic
         self._stalled_for = stalled_for
@@ -43,9 +41,7 @@ class KafkaCheck:
             reason = "Kafka acknowledges nothing: publishes wait, and are not acknowledged to their clients"
             return Failure(reason, time.time() - seconds)
         if self._admin is None:  # only who is asked needs it
-            self._admin = AdminClient(
-                QUIET | {"bootstrap.servers": self._kafka, "reconnect.backoff.max.ms": 1_000}
-            )
+            self._admin = new_admin(self._kafka)
         try:
             found = self._admin.list_topics(self._topic, timeout=_SECONDS_TO_ANSWER).topics[self._topic]
         except KafkaException as error:
@@ -80,7 +76,7 @@ class RouterCheck:
 class StoreCheck:
     """Whether the store of sessions answers, and the sink keeps it up with the log."""
 
-    def __init__(self, url: str, prefix: str, kafka: str, topic: str) -> None:
+    def __init__(self, url: str, prefix: str, kafka: Kafka, topic: str) -> None:
         """Nothing is opened before it is asked."""
         self._url, self._prefix, self._kafka, self._topic = url, prefix, kafka, topic
         self._opened: tuple[Store, LogLag] | None = None

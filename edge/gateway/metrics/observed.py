@@ -62,14 +62,14 @@ class Observed:
         signs.probing.on_latency = probes.observe
         self.registry.register(GatewayCollector(loop, gateway.counters, signs.readings))
         self.live.add("event_loop", LoopCheck(lambda: signs.pulse.still_for))
-        kafka = KafkaCheck(config.kafka, config.topics.publishes, lambda: signs.appender.stalled_for)
+        kafka = KafkaCheck(config.connection, config.topics.publishes, lambda: signs.appender.stalled_for)
         self.ready.add("kafka", Asked(kafka))
         self.ready.add(
             "router", RouterCheck(lambda: signs.probing.waiting_for, lambda: signs.probing.has_answer)
         )
         if config.persistence_store is not None:
             store = StoreCheck(
-                config.persistence_store, config.topic_prefix, config.kafka, config.topics.persisted
+                config.persistence_store, config.topic_prefix, config.connection, config.topics.persisted
             )
             self.ready.add("store", Asked(store))
 

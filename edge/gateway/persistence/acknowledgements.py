@@ -9,13 +9,12 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message
-
 from contracts import persisted_record
 from contracts.headers import Headers
 from contracts.persisted_record import EventKind
 from edge.gateway.appender import Appender
 from edge.gateway.records_under_way import RecordsUnderWay
+from kafkaio import KafkaError, Message
 
 log = logging.getLogger(__name__)
 

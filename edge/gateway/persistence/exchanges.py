@@ -14,8 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message
-
 from contracts.delayed_record import DELAYED_PREFIX
 from contracts.partitioner import partition_of
 from contracts.session_event import (
@@ -29,6 +27,7 @@ from edge.gateway.connection import Connection
 from edge.gateway.sessions.seat import Phase
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.packets import Publish
+from kafkaio import KafkaError, Message
 
 
 class Exchanges:

@@ -9,8 +9,6 @@ import asyncio
 import logging
 from collections.abc import Collection
 
-from confluent_kafka import KafkaException
-
 from contracts import persisted_record
 from contracts.errors import RecordError
 from contracts.persisted_record import Message
@@ -18,6 +16,7 @@ from edge.gateway.persistence.feed import Feed
 from edge.gateway.persistence.rounds import Rounds
 from edge.gateway.persistence.stretch import StretchReader
 from edge.gateway.persistence.tail import PersistedTail
+from kafkaio import KafkaException
 from stores.errors import StoreUnavailableError
 from stores.port import ClientBacklog, Store
 

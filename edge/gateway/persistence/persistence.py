@@ -13,7 +13,6 @@ from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.feeds import Feeds
-from edge.gateway.kafka_clients import partition_count
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.persistence.acknowledgements import Acknowledgements
 from edge.gateway.persistence.feed import Feed
@@ -24,6 +23,8 @@ from edge.gateway.persistence.tail import PersistedTail
 from edge.gateway.shares.backlogs import Backlogs
 from edge.gateway.source_marks import SourceMarks
 from edge.gateway.tracing.tracer import Tracer
+from kafkaio import Kafka
+from kafkaio.topics import partition_count
 from stores.port import Store
 
 
@@ -31,7 +32,7 @@ class Persistence(Feeds[Feed]):
     """The feeds of this gateway's persistent clients."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, store: Store, appender: Appender, counters: Counters,
+        self, kafka: Kafka, topics: KafkaTopics, store: Store, appender: Appender, counters: Counters,
         local: LocalSubscriptions[Connection], marks: SourceMarks, sources: int, max_pending: int,
         max_pending_bytes: int, keep_found: KeepFound,
     ) -> None:  # fmt: skip

@@ -10,11 +10,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 
-from confluent_kafka import KafkaException, Message
-
 from contracts.session_event import Granted
 from edge.gateway.persistence.rounds import Rounds
 from edge.gateway.persistence.stretch import StretchReader
+from kafkaio import KafkaException, Message
 
 KeepFound = Callable[[Collection[Message]], Awaitable[None]]
 """Retains what was published, and asked for it, but may not have been retained."""

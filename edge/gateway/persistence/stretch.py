@@ -11,9 +11,6 @@ from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from confluent_kafka import Message as KafkaMessage
-
 from contracts import delayed_record, persisted_record, probe_record
 from contracts import headers as h
 from contracts.errors import RecordError
@@ -22,7 +19,11 @@ from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
 from contracts.publish_record import packet_id_header
 from contracts.session_event import InboundExchange
-from edge.gateway.kafka_clients import consumer_config, end_offsets, place_of, record_headers
+from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
+from kafkaio import Message as KafkaMessage
+from kafkaio.clients import new_consumer
+from kafkaio.offsets import end_offsets
+from kafkaio.records import position_of, record_headers
 
 _BATCH = 2_000  # records taken from librdkafka at once
 _WAIT = 0.5  # seconds between looks at whether to stop
@@ -32,16 +33,14 @@ _ASK_TIMEOUT = 5.0  # seconds for Kafka to tell its end offsets
 class StretchReader:
     """A consumer in a thread of its own."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, partitions: int, sources: int) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, partitions: int, sources: int) -> None:
         """Prepare to read; `partitions` are those of the persisted log, `sources` those of `tbmq.msg.all`."""
         self._topics = topics
         self._partitions = partitions
         self._sources = sources
-        self._consumer = Consumer(
-            consumer_config(kafka) | {"enable.partition.eof": True, "fetch.wait.max.ms": 10}
-        )
+        self._consumer = new_consumer(kafka, {"enable.partition.eof": True, "fetch.wait.max.ms": 10})
         # Where a log ends is asked past what transactions have open: a `cleared`, or a message, may stand behind it.
-        self._asking = Consumer(consumer_config(kafka) | {"isolation.level": "read_uncommitted"})
+        self._asking = new_consumer(kafka, {"isolation.level": "read_uncommitted"})
         self._stopping = Flag()
         self.thread = ThreadPoolExecutor(1, "persisted-stretch")
         """Where the methods are to be called."""
@@ -113,7 +112,7 @@ class StretchReader:
             ends = end_offsets(self._asking, topic, partitions, _ASK_TIMEOUT)
             for message in self._records(topic, partition, floor, ends[partition]):
                 match = here.get(_exchange_of(message))
-                if match is not None and place_of(message)[1] >= match[1].floor:
+                if match is not None and position_of(message)[1] >= match[1].floor:
                     found[match[0], match[1].packet_id] = message
         return found
 
@@ -152,13 +151,13 @@ class StretchReader:
             for message in (first, *self._consumer.consume(_BATCH, 0)):
                 error = message.error()
                 if error is None:
-                    _, offset = place_of(message)
+                    _, offset = position_of(message)
                     if offset < end:
                         yield message
                     if offset >= end - 1:
                         return
                 elif error.code() == KafkaError._PARTITION_EOF:
-                    _, offset = place_of(message)
+                    _, offset = position_of(message)
                     if offset >= end:
                         return  # The last offsets hold no records. Else a transaction is open before the end.
                 elif error.fatal():
@@ -191,7 +190,7 @@ def _exchange_of(message: KafkaMessage) -> tuple[bytes, bytes]:
 
 
 def _decode(message: KafkaMessage) -> Message | Event | None:
-    _, offset = place_of(message)
+    _, offset = position_of(message)
     headers = record_headers(message)
     if probe_record.is_answer(headers):
         return None  # The router asks itself how far it has written.

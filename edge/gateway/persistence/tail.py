@@ -10,8 +10,6 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
-from confluent_kafka import Message, TopicPartition
-
 from contracts import persisted_record, probe_record
 from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
@@ -19,10 +17,11 @@ from contracts.persisted_record import Event
 from contracts.persisted_record import Message as PersistedMessage
 from contracts.shared_record import is_of_dispatcher
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import place_of, record_headers
 from edge.gateway.log_reader import LogReader
 from edge.gateway.source_marks import SourceMarks
 from edge.gateway.tracing.tracer import Tracer
+from kafkaio import Kafka, Message, TopicPartition
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +37,7 @@ class PersistedTail:
     """Reads on and on, and hands each client's records to whoever asked for them."""
 
     def __init__(
-        self, kafka: str, topic: str, starts: Mapping[int, Position | None], marks: SourceMarks, counters: Counters
+        self, kafka: Kafka, topic: str, starts: Mapping[int, Position | None], marks: SourceMarks, counters: Counters
     ) -> None:  # fmt: skip
         """Prepare to read each partition from where the store stands; from the beginning where it knows nothing."""
         self._marks = marks
@@ -82,7 +81,7 @@ class PersistedTail:
     def _take_batch(self, batch: list[Message]) -> None:
         moved = set()
         for message in batch:
-            partition, offset = place_of(message)
+            partition, offset = position_of(message)
             moved.add(partition)
             if message.error() is not None:
                 self._positions[partition] = offset  # the end: also past offsets that hold no record

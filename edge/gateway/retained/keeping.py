@@ -11,8 +11,6 @@ import logging
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_record import encode_key
@@ -27,6 +25,7 @@ from edge.gateway.retained.order import Kind
 from edge.gateway.retained.reading import Reading, qos_of
 from edge.gateway.retained.view import Retained
 from edge.mqtt.states import State
+from kafkaio import KafkaError, KafkaException, Message
 
 log = logging.getLogger(__name__)
 

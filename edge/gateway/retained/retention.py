@@ -14,8 +14,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from functools import partial
 
-from confluent_kafka import KafkaError, Message
-
 from contracts import publish_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
@@ -24,7 +22,6 @@ from contracts.shared_record import is_group
 from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import place_of, record_headers
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.retained.copies import Copies
@@ -38,6 +35,8 @@ from edge.gateway.retained.writing import RetainedWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
+from kafkaio import Kafka, KafkaError, Message
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +69,7 @@ class Retention:
     """The view, and everybody's way to it and from it."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, partitions: int, node: str, appender: Appender,
+        self, kafka: Kafka, topics: KafkaTopics, partitions: int, node: str, appender: Appender,
         local: LocalSubscriptions[Connection], counters: Counters, subscriptions_read: Callable[[], dict[int, int]],
     ) -> None:  # fmt: skip
         """Prepare to read.
@@ -137,7 +136,7 @@ class Retention:
 
     def placed(self, wish: Wish, message: Message) -> None:
         """A wish's subscription stands in the subscription log."""
-        partition, offset = place_of(message)
+        partition, offset = position_of(message)
         if wish.newcomer is not None and offset >= 0:
             self._newcomers.place(wish.newcomer, partition, offset)
 
@@ -179,7 +178,7 @@ class Retention:
             except RecordError:  # no gateway's, whatever it says of its client
                 continue
             if record.retain:
-                await self._keep(RetainedRecord(record, *place_of(message)))
+                await self._keep(RetainedRecord(record, *position_of(message)))
 
     async def _keep(self, record: RetainedRecord) -> None:
         winner = self.view.winner(record.topic)

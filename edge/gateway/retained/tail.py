@@ -12,18 +12,17 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, Message, TopicPartition
-
 from contracts import retained_record
 from contracts.errors import RecordError
 from contracts.retained_record import RetainedRecord
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import place_of, record_headers
 from edge.gateway.log_barrier import Positions
 from edge.gateway.log_reader import LogReader
 from edge.gateway.retained.view import RetainedView, Verdict
 from edge.gateway.retained.writing import RetainedWriter
+from kafkaio import Kafka, KafkaError, Message, TopicPartition
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -35,7 +34,7 @@ class RetainedTail:
     """Reads the log from its beginning and keeps up with it."""
 
     def __init__(
-        self, kafka: str, topic: str, partitions: int, node: str, view: RetainedView, writer: RetainedWriter,
+        self, kafka: Kafka, topic: str, partitions: int, node: str, view: RetainedView, writer: RetainedWriter,
         counters: Counters, applied: Callable[[RetainedRecord], None],
     ) -> None:  # fmt: skip
         """Prepare to read; `applied` is told of each message that counts from now on."""
@@ -78,7 +77,7 @@ class RetainedTail:
     def _take_batch(self, batch: list[Message]) -> None:
         now_ms = epoch_ms()
         for message in batch:
-            partition, offset = place_of(message)
+            partition, offset = position_of(message)
             if message.error() is not None:
                 self._positions.next[partition] = offset  # the end: also past offsets that hold no record
                 continue

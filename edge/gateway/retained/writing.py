@@ -6,12 +6,11 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from contracts import retained_record
 from contracts.headers import Headers
 from contracts.retained_record import RetainedRecord
 from edge.gateway.appender import Appender
+from kafkaio import KafkaError, KafkaException, Message
 
 Done = Callable[[KafkaError | None], None]
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import logging
 from functools import partial
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from contracts import command_answer, session_event
 from contracts.command_answer import DONE, MOVED, CommandAnswer
 from contracts.session_event import ChangeWanted
@@ -17,6 +15,7 @@ from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.states import State
+from kafkaio import KafkaError, KafkaException, Message
 
 log = logging.getLogger(__name__)
 

@@ -9,12 +9,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Collection
 
-from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
-
 from contracts.kafka_topics import DEFAULT_PREFIX
 from edge.gateway.sessions.ownership import Process
-from telemetry.librdkafka import QUIET
+from kafkaio import Kafka, KafkaException
+from kafkaio.clients import new_admin
 
 log = logging.getLogger(__name__)
 
@@ -62,12 +60,12 @@ def member_name(process: Process) -> str:
     return ":".join(process)
 
 
-def members_of(kafka: str, group: str) -> set[Process]:
+def members_of(kafka: Kafka, group: str) -> set[Process]:
     """Who is in the group now; nobody when Kafka does not tell."""
     # describe_consumer_groups would be the newer way, but librdkafka ends the process when the connection to the
     # group's coordinator breaks while it asks (its issue 4605). A client of its own for each question, since one that
     # has seen Kafka restart goes on believing what it knew before.
-    admin = AdminClient(QUIET | {"bootstrap.servers": kafka})
+    admin = new_admin(kafka)
     try:
         groups = admin.list_groups(group, timeout=_ANSWER)
     except KafkaException as error:

@@ -13,15 +13,11 @@ import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
-
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.fresh_headers import FreshHeaders
 from edge.gateway.group_member import is_record, stay_member
-from edge.gateway.kafka_clients import member_config, partition_count
 from edge.gateway.limits.census import CensusReader
 from edge.gateway.limits.quotas import Quotas
 from edge.gateway.sessions.membership import Absences, group_of, member_name, members_of
@@ -30,6 +26,10 @@ from edge.gateway.sessions.partition import OwnedPartition, StaleStateError
 from edge.gateway.sessions.plain_effects import PlainEffects
 from edge.gateway.sessions.transactions import Decided, Returned, Transactions
 from edge.gateway.state_reading import log_end
+from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
+from kafkaio.clients import group_settings
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import partition_count
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -54,7 +54,7 @@ class Owner:
     """Runs in a thread of its own; speaks to the rest of the gateway, as to all others, only through Kafka."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, me: Process, session_timeout_ms: int,
+        self, kafka: Kafka, topics: KafkaTopics, me: Process, session_timeout_ms: int,
         removal_delay_ms: int = REMOVAL_DELAY_MS, returned: Returned | None = None,
         fresh_headers: FreshHeaders | None = None, quotas: Quotas | None = None,
     ) -> None:  # fmt: skip
@@ -81,7 +81,7 @@ class Owner:
         self._removal_delay_ms = removal_delay_ms
         self._kafka, self._topics = kafka, topics
         self._group = group_of(topics.prefix)
-        self._config = member_config(kafka, self._group, member_name(me), session_timeout_ms)
+        self._config = group_settings(self._group, member_name(me), session_timeout_ms)
         self._me = me
         self._plain = PlainEffects(kafka, topics, partition_count(kafka, topics.subscriptions))
         self._transactions = Transactions(kafka, topics, self._plain, returned, fresh_headers)
@@ -123,7 +123,9 @@ class Owner:
 
     def _run(self) -> None:
         self._plain.prepare()
-        stay_member("the owner of sessions", self._config, self._stopping, self._own, self._let_go_of_all)
+        stay_member(
+            "the owner of sessions", self._kafka, self._config, self._stopping, self._own, self._let_go_of_all
+        )
         self._plain.close()
         if self._census is not None:
             self._census.close()

@@ -17,16 +17,16 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import cast
 
-from confluent_kafka import Message, Producer
-
 from contracts import removal_record, session_event, session_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.kafka_clients import record_headers, transaction_config
 from edge.gateway.limits.quotas import Quotas
 from edge.gateway.sessions.effects import Effect, without_superseded
 from edge.gateway.sessions.ownership import REMOVAL_DELAY_MS, Ownership, Process
 from edge.gateway.state_reading import StaleStateError, read_state
+from kafkaio import Kafka, Message, Producer
+from kafkaio.clients import new_transactional_producer
+from kafkaio.records import record_headers
 
 __all__ = ["OwnedPartition", "StaleStateError"]
 
@@ -39,7 +39,7 @@ class OwnedPartition:
     """A partition of `tbmq.client.session.event.request`, and that of `tbmq.client.session` with the same number."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, number: int, removal_delay_ms: int = REMOVAL_DELAY_MS,
+        self, kafka: Kafka, topics: KafkaTopics, number: int, removal_delay_ms: int = REMOVAL_DELAY_MS,
         quotas: Quotas | None = None,
     ) -> None:  # fmt: skip
         """Args: `removal_delay_ms` and `quotas` are as `Ownership` has them."""
@@ -67,7 +67,7 @@ class OwnedPartition:
             KafkaException: Kafka does not answer; try again.
         """
         self.close()
-        self._fenced = Producer(transaction_config(self._kafka, f"{self._topics.sessions}-{self.number}"))
+        self._fenced = new_transactional_producer(self._kafka, f"{self._topics.sessions}-{self.number}")
         self._fenced.init_transactions(_STEP)
 
     def load(self, committed: int, low: int, ends: Mapping[str, int]) -> None:

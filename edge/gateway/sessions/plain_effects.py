@@ -14,14 +14,13 @@ import logging
 import threading
 from collections.abc import Iterable
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
-
 from contracts import subscription_record
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.shared_record import is_group
-from edge.gateway.kafka_clients import producer_config
 from edge.gateway.sessions.effects import Clear, Effect, Subscribe, Unsubscribe
 from edge.gateway.shares.memberships import record_of
+from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
+from kafkaio.clients import new_producer
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +30,7 @@ _DURABLE = 10.0  # seconds; after that the batch is done anew
 class PlainEffects:
     """One producer for all partitions of an owner."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, subscription_partitions: int) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, subscription_partitions: int) -> None:
         self._kafka, self._topics = kafka, topics
         self._partitions = subscription_partitions
         self._lock = threading.Lock()
@@ -40,7 +39,7 @@ class PlainEffects:
     def prepare(self) -> None:
         """Connect, and learn where the topics' partitions are, so that the first session's end waits for none of it."""
         with self._lock, contextlib.suppress(KafkaException):  # else the first write does it
-            producer = Producer(producer_config(self._kafka))
+            producer = new_producer(self._kafka)
             for topic in (self._topics.subscriptions, self._topics.persisted):
                 producer.list_topics(topic, timeout=_DURABLE)
             self._producer = producer
@@ -56,7 +55,7 @@ class PlainEffects:
             return
         with self._lock:
             if self._producer is None:
-                self._producer = Producer(producer_config(self._kafka))
+                self._producer = new_producer(self._kafka)
             for effect in wanted:
                 self._produce(self._producer, effect)
             if self._producer.flush(_DURABLE):

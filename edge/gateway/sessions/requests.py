@@ -6,8 +6,6 @@ import logging
 from collections.abc import Callable
 from typing import Protocol
 
-from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, Message, TopicPartition
-
 from contracts import session_event
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
@@ -15,8 +13,9 @@ from contracts.session_event import ChangeWanted, DisconnectWanted, Granted, Ref
 from edge.gateway.appender import Appender, Durable
 from edge.gateway.counters import Counters
 from edge.gateway.gathering import Gathering
-from edge.gateway.kafka_clients import first_ends
 from edge.gateway.log_reader import LogReader
+from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, Message, TopicPartition
+from kafkaio.offsets import first_ends
 
 _GATHER = (
     0.005  # seconds between appends: in a storm of connects, Kafka takes many events at the cost of one …
@@ -46,7 +45,7 @@ class Requests:
     """Events of one client are appended in the order of the calls."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, node: str, appender: Appender, counters: Counters,
+        self, kafka: Kafka, topics: KafkaTopics, node: str, appender: Appender, counters: Counters,
         traced: Callable[[Message], None],
     ) -> None:  # fmt: skip
         """Prepare.
@@ -132,7 +131,7 @@ class Requests:
                 self._answered.change_wanted(answer)
 
 
-def from_end(kafka: str, topic: str) -> TopicPartition:
+def from_end(kafka: Kafka, topic: str) -> TopicPartition:
     """The end of a Kafka topic of one partition, as a place to read from; one just created may take a moment.
 
     Raises:

@@ -11,12 +11,10 @@ import logging
 import time
 from collections.abc import Iterable
 
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient
-
 from contracts.kafka_topics import KafkaTopics
 from edge.gateway.sessions.effects import Effect, RemoveTopic
-from telemetry.librdkafka import QUIET
+from kafkaio import Kafka, KafkaError, KafkaException
+from kafkaio.clients import new_admin
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +34,7 @@ _LATER = (
 class TopicRemoval:
     """Carries `RemoveTopic` out."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self._kafka, self._topics = kafka, topics
 
     def remove(self, effects: Iterable[Effect], decided_at: float) -> None:
@@ -57,7 +55,7 @@ class TopicRemoval:
         ]
         if not names:
             return
-        admin = AdminClient(QUIET | {"bootstrap.servers": self._kafka})
+        admin = new_admin(self._kafka)
         admin.list_topics(names[0], timeout=_ANSWER)  # now it is connected, and what follows is quick
         if time.monotonic() - decided_at > _FRESH:
             raise BufferError("what was to be removed was decided too long ago")

@@ -9,8 +9,6 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from confluent_kafka import Producer, TopicPartition
-
 from contracts import (
     command_answer,
     persisted_record,
@@ -23,9 +21,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_record import EventKind
 from contracts.persisted_record import Message as PersistedMessage
 from contracts.shared_record import RecordHeaders
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.fresh_headers import FreshHeaders
-from edge.gateway.kafka_clients import create_topics
 from edge.gateway.sessions.answers import parts_of
 from edge.gateway.sessions.effects import (
     Answer,
@@ -42,6 +38,9 @@ from edge.gateway.sessions.plain_effects import PlainEffects
 from edge.gateway.sessions.topic_removal import TopicRemoval
 from edge.gateway.sessions.will_publications import WillPublications
 from edge.gateway.transactional_offsets import send_offsets
+from kafkaio import Kafka, Producer, TopicPartition
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import create_topics
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +55,7 @@ class Transactions:
     """Carries decisions into Kafka."""
 
     def __init__(
-        self, kafka: str, topics: KafkaTopics, plain: PlainEffects, returned: Returned | None = None,
+        self, kafka: Kafka, topics: KafkaTopics, plain: PlainEffects, returned: Returned | None = None,
         fresh_headers: FreshHeaders | None = None,
     ) -> None:  # fmt: skip
         """Prepare to write.

@@ -11,8 +11,6 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from confluent_kafka import Message, Producer
-
 from contracts import headers as h
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
@@ -21,10 +19,12 @@ from contracts.publish_record import RETAIN_HEADERS
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import WILL
 from edge.gateway.fresh_headers import FreshHeaders, RoutesTooLargeError
-from edge.gateway.kafka_clients import partition_count, place_of, record_headers
 from edge.gateway.publications import Publication, publish, retain
 from edge.gateway.sessions.effects import PublishWill
 from edge.gateway.state_reading import log_end, log_since, read_state
+from kafkaio import Kafka, Message, Producer
+from kafkaio.records import position_of, record_headers
+from kafkaio.topics import partition_count
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +43,7 @@ class Prepared:
 class WillPublications:
     """Makes records of wills; it blocks."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, fresh_headers: FreshHeaders | None = None) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, fresh_headers: FreshHeaders | None = None) -> None:
         """Prepare to publish.
 
         Args:
@@ -101,7 +101,7 @@ class WillPublications:
         for message in prepared.there:
             published = [one for one in record_headers(message) if one[0] != h.ROUTES]
             will = Publication(message.key() or b"", message.value() or b"", published)
-            retain(producer, self._topics, will, read, place_of(message))
+            retain(producer, self._topics, will, read, position_of(message))
 
     def _published(self, wills: Sequence[PublishWill]) -> dict[bytes, Message]:
         """By connection, of those whose gateway was about to publish their will: the will that is there."""
@@ -122,7 +122,7 @@ class WillPublications:
                 connection = h.first(record_headers(message), WILL)
                 if connection in wanted:
                     found[connection] = message
-                if place_of(message)[1] >= end - 1:
+                if position_of(message)[1] >= end - 1:
                     break  # others go on writing
         return found
 

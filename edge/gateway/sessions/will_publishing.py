@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from confluent_kafka import KafkaError, Message
-
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.session_event import SessionEvent, WillBegun
 from contracts.wall_clock import epoch_ms
@@ -19,6 +17,7 @@ from edge.gateway.appender import Durable
 from edge.gateway.connection import Connection
 from edge.gateway.ingress import message_properties
 from edge.mqtt.packets import Publish
+from kafkaio import KafkaError, Message
 
 
 class WillPublishing:

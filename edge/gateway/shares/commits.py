@@ -11,16 +11,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from confluent_kafka import Producer, TopicPartition
-
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.kafka_clients import create_topics
 from edge.gateway.shares.dispatch import Deliver, Write
 from edge.gateway.shares.partition import DispatchedPartition
 from edge.gateway.shares.view import ShareView
 from edge.gateway.shares.writing import write_records
 from edge.gateway.state_reading import StaleStateError
 from edge.gateway.transactional_offsets import send_offsets
+from kafkaio import Kafka, Producer, TopicPartition
+from kafkaio.topics import create_topics
 
 _STEP = 10.0  # seconds for one step of a transaction; without an answer, all of it is begun anew
 
@@ -35,7 +34,7 @@ class MembersChangedError(Exception):
 class Commits:
     """A dispatcher's transactions."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, view: ShareView) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, view: ShareView) -> None:
         self._kafka, self._topics = kafka, topics
         self._view = view
         self._known_nodes: set[str] = set()

@@ -12,13 +12,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
-
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from edge.gateway.counters import Counters
-from edge.gateway.errors import KafkaNotReadyError
 from edge.gateway.group_member import is_record, stay_member
-from edge.gateway.kafka_clients import member_config
 from edge.gateway.shares.backlogs import Backlogs
 from edge.gateway.shares.commits import Commits, MembersChangedError
 from edge.gateway.shares.dispatch import (
@@ -35,6 +31,9 @@ from edge.gateway.shares.partition import DispatchedPartition
 from edge.gateway.shares.strategies import Strategies
 from edge.gateway.shares.view import ShareView
 from edge.gateway.state_reading import StaleStateError
+from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
+from kafkaio.clients import group_settings
+from kafkaio.errors import KafkaNotReadyError
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -52,7 +51,7 @@ _FAILURES = (KafkaException, BufferError, KafkaNotReadyError, StoreUnavailableEr
 class DispatcherSetting:
     """Where a dispatcher finds what it works with."""
 
-    kafka: str
+    kafka: Kafka
     topics: KafkaTopics
     name: str
     """Under which it is a member of the group."""
@@ -105,9 +104,9 @@ class Dispatcher:
     def _run(self) -> None:
         setting = self._setting
         group = dispatchers_group(self._topics.prefix)
-        config = member_config(setting.kafka, group, setting.name, setting.session_timeout_ms)
+        config = group_settings(group, setting.name, setting.session_timeout_ms)
         stay_member(
-            "the dispatcher of shares", config, self._stopping, self._dispatch,
+            "the dispatcher of shares", setting.kafka, config, self._stopping, self._dispatch,
             lambda: self._let_go(list(self._partitions)),
         )  # fmt: skip
 

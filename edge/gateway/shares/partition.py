@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import logging
 
-from confluent_kafka import Message, Producer
-
 from contracts import shared_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.kafka_clients import place_of, record_headers, transaction_config
 from edge.gateway.shares.dispatch import Dispatch
 from edge.gateway.shares.strategies import Strategies
 from edge.gateway.state_reading import log_end, read_state
+from kafkaio import Kafka, Message, Producer
+from kafkaio.clients import new_transactional_producer
+from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +28,7 @@ _TIMEOUT_MS = 10_000  # after which Kafka rolls back by itself what a dispatcher
 class DispatchedPartition:
     """A partition of `tbmq.msg.shared`, and that of its state with the same number."""
 
-    def __init__(self, kafka: str, topics: KafkaTopics, number: int, strategies: Strategies) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, number: int, strategies: Strategies) -> None:
         self.number = number
         self.dispatch = Dispatch(strategies=strategies)
         self.due: set[str] = set()
@@ -50,8 +50,9 @@ class DispatchedPartition:
             StaleStateError: The same, or another dispatcher's transaction is still open.
         """
         self.close()
-        config = transaction_config(self._kafka, f"{self._topics.shares}-{self.number}")
-        producer = Producer(config | {"transaction.timeout.ms": _TIMEOUT_MS})
+        producer = new_transactional_producer(
+            self._kafka, f"{self._topics.shares}-{self.number}", {"transaction.timeout.ms": _TIMEOUT_MS}
+        )
         producer.init_transactions(_STEP)
         self.dispatch = Dispatch(strategies=self._strategies)
         states = self._topics.share_states
@@ -64,7 +65,7 @@ class DispatchedPartition:
 
     def take(self, message: Message) -> None:
         """Take the next record of the partition."""
-        _, offset = place_of(message)
+        _, offset = position_of(message)
         self.dispatch.take(offset, message.value(), record_headers(message))
 
     def close(self) -> None:

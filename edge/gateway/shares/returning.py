@@ -9,12 +9,11 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
-from confluent_kafka import KafkaError, Message
-
 from contracts.shared_record import RecordHeaders, without_member
 from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
+from kafkaio import KafkaError, Message
 
 log = logging.getLogger(__name__)
 

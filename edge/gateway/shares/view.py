@@ -9,12 +9,12 @@ import asyncio
 import threading
 from collections.abc import Callable
 
-from confluent_kafka import Consumer, KafkaException
-
-from edge.gateway.kafka_clients import consumer_config, end_offsets
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.state_reading import StaleStateError
 from edge.gateway.subscription_log import SubscriptionTail
+from kafkaio import Consumer, Kafka, KafkaException
+from kafkaio.clients import new_consumer
+from kafkaio.offsets import end_offsets
 
 _ANSWER = 2.0  # seconds for Kafka to tell the log's ends
 _PATIENCE = 10.0  # seconds for the tail to get there
@@ -25,7 +25,7 @@ class ShareView:
     """The groups as of the subscription log's end."""
 
     def __init__(
-        self, kafka: str, topic: str, partitions: int, tail: SubscriptionTail, groups: ShareGroups,
+        self, kafka: Kafka, topic: str, partitions: int, tail: SubscriptionTail, groups: ShareGroups,
         is_stopping: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.groups = groups
@@ -44,7 +44,7 @@ class ShareView:
         """
         try:
             if self._consumer is None:
-                self._consumer = Consumer(consumer_config(self._kafka))
+                self._consumer = new_consumer(self._kafka)
             ends = end_offsets(self._consumer, self._topic, self._partitions, _ANSWER)
         except KafkaException:
             self.close()  # A client that has seen Kafka start goes on believing what it learnt then.

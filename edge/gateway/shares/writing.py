@@ -5,14 +5,13 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
-
 from contracts import persisted_record, shared_record
 from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_record import EventKind
 from edge.gateway.shares.dispatch import Deliver, Mark, Park, Unpark, Write
 from edge.gateway.shares.partition import DispatchedPartition
+from kafkaio import KafkaError, KafkaException, Message, Producer
 
 log = logging.getLogger(__name__)
 

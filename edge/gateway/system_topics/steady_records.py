@@ -6,9 +6,8 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from edge.gateway.appender import Appender
+from kafkaio import KafkaError, KafkaException, Message
 
 log = logging.getLogger(__name__)
 

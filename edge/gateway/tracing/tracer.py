@@ -11,17 +11,16 @@ from collections import OrderedDict
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
-from confluent_kafka import KafkaError
-from confluent_kafka import Message as KafkaMessage
-
 from contracts import headers as h
 from contracts.errors import RecordError
 from contracts.persisted_record import Message
 from contracts.routed_record import Route, decode_route
 from contracts.trace_record import TraceSwitch
-from edge.gateway.kafka_clients import place_of, record_headers
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
+from kafkaio import KafkaError
+from kafkaio import Message as KafkaMessage
+from kafkaio.records import position_of, record_headers
 
 if TYPE_CHECKING:
     from edge.gateway.connection import Connection
@@ -84,7 +83,7 @@ class Tracer:
         if error is not None:
             self._step("refused", wanted, publish=found[1], reason=error.str(), **more)
             return
-        partition, offset = place_of(message)
+        partition, offset = position_of(message)
         place = f"{partition}:{offset}" if message.topic() == self._publishes else None
         self._step(
             "appended", wanted, publish=found[1], message=place, qos=packet.qos, kafka=_kafka(message), **more
@@ -219,7 +218,7 @@ class Tracer:
 
 
 def _kafka(message: KafkaMessage) -> Mapping[str, Any]:
-    partition, offset = place_of(message)
+    partition, offset = position_of(message)
     at_ms: Any = message.timestamp()[1]
     return {"topic": message.topic(), "partition": partition, "offset": offset, "at_ms": at_ms}
 

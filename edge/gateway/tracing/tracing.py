@@ -9,8 +9,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Message
-
 from contracts import trace_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
@@ -18,6 +16,7 @@ from contracts.trace_record import LONGEST_SECONDS, TraceSwitch
 from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.tracing.tracer import Tracer
+from kafkaio import KafkaError, KafkaException, Message
 
 log = logging.getLogger(__name__)
 

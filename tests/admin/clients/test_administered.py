@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 import pytest
-from confluent_kafka import Consumer, Message, Producer, TopicPartition
+from confluent_kafka import Message, Producer, TopicPartition
 
 from admin.clients import administered, commands, following, publishing
 from admin.clients.administered import AdministeredClients, open_clients
@@ -30,8 +30,10 @@ from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.session_event import DISCONNECT, CommandGiven
 from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import consumer_config, partition_count, record_headers
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.records import record_headers
+from kafkaio.topics import partition_count
 
 PATIENCE = 120.0
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
@@ -75,7 +77,7 @@ class House:
         over, count = threading.Event(), partition_count(self.kafka, topic)
 
         def read() -> None:
-            consumer = Consumer(consumer_config(self.kafka))
+            consumer = new_consumer(self.kafka)
             consumer.assign([TopicPartition(topic, partition, 0) for partition in range(count)])
             while not over.is_set():
                 message = consumer.poll(0.1)

@@ -14,7 +14,7 @@ from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
 from edge.gateway.config import GatewayConfig
 from edge.gateway.gateway import Gateway
-from edge.gateway.kafka_clients import create_topics
+from kafkaio.topics import create_topics
 from tests.new_topics import await_leaders
 
 

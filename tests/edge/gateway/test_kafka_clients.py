@@ -9,8 +9,8 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from typer.main import get_command
 
 from admin.cli.main import app
-from edge.gateway import kafka_clients
-from edge.gateway.errors import KafkaNotReadyError
+from kafkaio import offsets, topics
+from kafkaio.errors import KafkaNotReadyError
 
 
 class WithoutTopics:
@@ -35,10 +35,10 @@ class WithoutTopics:
 def test_a_missing_topic_is_told_with_the_command_that_makes_it(
     topic: str, options: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(kafka_clients, "AdminClient", WithoutTopics)
-    monkeypatch.setattr(kafka_clients, "_TOPIC_APPEARS", 0.0)
+    monkeypatch.setattr(topics, "new_admin", WithoutTopics)
+    monkeypatch.setattr(topics, "_TOPIC_APPEARS", 0.0)
     with pytest.raises(KafkaNotReadyError, match=f"no topic {topic}") as raised:
-        kafka_clients.partition_count("k:9092", topic)
+        topics.partition_count("k:9092", topic)
     told = str(raised.value).split("`")[1].split()
     assert told == ["sluicemq", "topics", "create", *options]
     command: Any = get_command(app)
@@ -67,14 +67,14 @@ class NewLeaders:
 
 def test_who_starts_waits_until_somebody_leads_what_was_just_made(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(NewLeaders, "made", 0)
-    monkeypatch.setattr(kafka_clients, "Consumer", NewLeaders)
-    assert kafka_clients.first_ends("k:9092", "t", 2) == {0: 7, 1: 7}
+    monkeypatch.setattr(offsets, "new_consumer", NewLeaders)
+    assert offsets.first_ends("k:9092", "t", 2) == {0: 7, 1: 7}
     assert NewLeaders.made == 3
 
 
 def test_but_not_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(NewLeaders, "made", -1_000)
-    monkeypatch.setattr(kafka_clients, "Consumer", NewLeaders)
-    monkeypatch.setattr(kafka_clients, "START_TIMEOUT", 0.01)
+    monkeypatch.setattr(offsets, "new_consumer", NewLeaders)
+    monkeypatch.setattr(offsets, "START_TIMEOUT", 0.01)
     with pytest.raises(KafkaNotReadyError, match="does not tell where t ends"):
-        kafka_clients.first_ends("k:9092", "t", 1)
+        offsets.first_ends("k:9092", "t", 1)

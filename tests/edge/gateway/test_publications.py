@@ -11,9 +11,11 @@ from confluent_kafka import Message, Producer
 from contracts import publish_record, retained_record
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
 from contracts.retained_record import subscriptions_header
-from edge.gateway.kafka_clients import partition_count, place_of, record_headers, transaction_config
 from edge.gateway.publications import Publication, publish
 from edge.gateway.state_reading import StaleStateError, log_end, read_state
+from kafkaio.clients import new_transactional_producer
+from kafkaio.records import position_of, record_headers
+from kafkaio.topics import partition_count
 from tests.edge.gateway.conftest import Cluster
 
 pytestmark = pytest.mark.live
@@ -28,7 +30,7 @@ def publication(topic: bytes, value: bytes, *, retain: bool) -> Publication:
 
 @pytest.fixture
 def producer(cluster: Cluster) -> Iterator[Producer]:
-    producer = Producer(transaction_config(cluster.kafka, f"{cluster.topics.prefix}-test"))
+    producer = new_transactional_producer(cluster.kafka, f"{cluster.topics.prefix}-test")
     producer.init_transactions(30)
     producer.begin_transaction()
     yield producer
@@ -63,7 +65,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
     ]
     publish(producer, topics, wanted, READ, 30)
     producer.commit_transaction(30)
-    published = {message.key(): place_of(message) for message in records(cluster, topics.publishes)}
+    published = {message.key(): position_of(message) for message in records(cluster, topics.publishes)}
     assert published.keys() == {b"a", b"b", b"c"}
     retained = {
         message.key(): (

@@ -14,9 +14,9 @@ from contracts import subscription_record
 from contracts.kafka_topics import subscription_partition
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND
 from edge.gateway.gateway import Gateway
-from edge.gateway.kafka_clients import record_headers
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
+from kafkaio.records import record_headers
 from tests.edge.gateway.conftest import Cluster, Starting
 from tests.edge.gateway.test_auto_subscribe_on_kafka import SubscriptionLog
 from tests.live.peers import V5, Peer, eventually, within

@@ -15,9 +15,9 @@ from admin.stack.gateway import MqttAddress
 from contracts.application_shares import consumer_group, share_target
 from edge.gateway.application_shares.dispatcher import EntityDispatcher
 from edge.gateway.gateway import Gateway
-from edge.gateway.kafka_clients import create_topics
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
+from kafkaio.topics import create_topics
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection

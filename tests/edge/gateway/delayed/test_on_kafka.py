@@ -7,16 +7,17 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import Consumer, Message, Producer, TopicPartition
+from confluent_kafka import Message, Producer, TopicPartition
 
 from contracts import delayed_record, publish_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.session_event import InboundExchange
-from edge.gateway.kafka_clients import consumer_config, place_of, record_headers
 from edge.gateway.persistence.stretch import StretchReader
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio.clients import new_consumer
+from kafkaio.records import position_of, record_headers
 from tests.edge.gateway.conftest import Cluster, Starting
 from tests.live.peers import Peer, eventually
 
@@ -30,7 +31,7 @@ class Log:
 
     def __init__(self, kafka: str, topic: str) -> None:
         self.records: list[Message] = []
-        self._consumer = Consumer(consumer_config(kafka))
+        self._consumer = new_consumer(kafka)
         self._consumer.assign([TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
 
     def look(self) -> list[Message]:
@@ -100,7 +101,7 @@ async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], clu
     await eventually(lambda: len(delayed.look()) == 3, "they wait")
     withdrawn = delayed.records[1]
     producer = Producer({"bootstrap.servers": cluster.kafka})
-    partition, _ = place_of(withdrawn)
+    partition, _ = position_of(withdrawn)
     producer.produce(cluster.topics.delayed, None, withdrawn.key(), partition)
     assert producer.flush(30) == 0
     await eventually(lambda: quota.waiting == 2, "one waits no more")

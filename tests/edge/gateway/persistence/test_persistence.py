@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, cast
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import TopicPartition
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
@@ -18,12 +18,14 @@ from contracts.persisted_record import Event, EventKind, packet_id
 from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import consumer_config, partition_count, producer_config, record_headers
 from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
 from edge.gateway.persistence.persistence import Persistence
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from kafkaio.clients import new_consumer, new_producer
+from kafkaio.records import record_headers
+from kafkaio.topics import partition_count
 from stores import Store, open_store
 from tests.edge.gateway.conftest import Cluster
 from tests.edge.gateway.persistence.client import PlayedConnection, message_headers
@@ -38,7 +40,7 @@ class Log:
         self.cluster, self.client_id = cluster, client_id
         self.partitions = partition_count(cluster.kafka, cluster.topics.persisted)
         self.partition = partition_of(client_id.encode(), self.partitions)
-        self._producer = Producer(producer_config(cluster.kafka))
+        self._producer = new_producer(cluster.kafka)
         self._sources = 0
 
     def write(self, count: int, qos: int = 1, first: int | None = None) -> list[bytes]:
@@ -62,7 +64,7 @@ class Log:
 
     def read(self) -> Iterator[persisted_record.Message | Event]:
         """All of the client's partition."""
-        consumer = Consumer(consumer_config(self.cluster.kafka) | {"enable.partition.eof": True})
+        consumer = new_consumer(self.cluster.kafka, {"enable.partition.eof": True})
         consumer.assign([TopicPartition(self.cluster.topics.persisted, self.partition, 0)])
         while (found := consumer.poll(PATIENCE)) is not None and found.error() is None:
             yield persisted_record.decode(

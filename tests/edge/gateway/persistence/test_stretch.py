@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
 
 from contracts import persisted_record, probe_record
 from contracts.persisted_log import PartitionFold, Position
 from contracts.persisted_record import EventKind, Message
 from contracts.publish_record import PublishRecord, encode_headers, packet_id_header
 from contracts.session_event import InboundExchange
-from edge.gateway.kafka_clients import place_of, producer_config
 from edge.gateway.persistence.stretch import StretchReader
+from kafkaio.clients import new_producer
+from kafkaio.records import position_of
 from tests.edge.gateway.conftest import Cluster
 from tests.edge.gateway.persistence.client import message_headers
 
@@ -28,7 +28,7 @@ RECORDS: list[tuple[str, int | EventKind]] = [
 
 @pytest.fixture
 def reader(cluster: Cluster) -> Iterator[StretchReader]:
-    producer = Producer(producer_config(cluster.kafka))
+    producer = new_producer(cluster.kafka)
     for client_id, what in RECORDS:
         if isinstance(what, EventKind):
             value, headers = persisted_record.encode_event(what, [0])
@@ -78,7 +78,7 @@ def test_nothing_lies_between(reader: StretchReader) -> None:
 
 
 def test_answers_to_the_routers_markers_are_nobodys(cluster: Cluster, reader: StretchReader) -> None:
-    producer = Producer(producer_config(cluster.kafka))
+    producer = new_producer(cluster.kafka)
     for filter in (probe_record.PROBE_KEY, "a"):
         headers = headers_of(message_headers((0, 90), filter=filter))
         producer.produce(cluster.topics.persisted, b"", b"a", 0, headers=headers)
@@ -88,7 +88,7 @@ def test_answers_to_the_routers_markers_are_nobodys(cluster: Cluster, reader: St
 
 def test_whose_publishes_are_there(cluster: Cluster, reader: StretchReader) -> None:
     """By client, packet id, partition and place; what has no packet id is nobody's."""
-    producer = Producer(producer_config(cluster.kafka))
+    producer = new_producer(cluster.kafka)
     for client_id, packet_id, source in [("a", 1, 0), ("b", 1, 0), ("a", 2, 0), ("a", 3, 1), ("a", None, 0)]:
         record = PublishRecord("t", b"", client_id, "gw1", 2)
         headers = encode_headers(record)
@@ -104,7 +104,7 @@ def test_whose_publishes_are_there(cluster: Cluster, reader: StretchReader) -> N
         ("a", InboundExchange(4, "begun", 1, 0)),  # nowhere
     ]
     found = reader.thread.submit(reader.find_published, begun).result(PATIENCE)
-    assert {name: place_of(message) for name, message in found.items()} == {
+    assert {name: position_of(message) for name, message in found.items()} == {
         ("a", 1): (0, 0),
         ("a", 2): (0, 2),
     }

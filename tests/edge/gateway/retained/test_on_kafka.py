@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 
 import pytest
-from confluent_kafka import Consumer, Message, TopicPartition
+from confluent_kafka import Message, TopicPartition
 
 from contracts import publish_record, retained_record
 from contracts.partitioner import partition_of
@@ -16,10 +16,11 @@ from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
-from edge.gateway.kafka_clients import consumer_config, record_headers
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.retained.retention import Retention
+from kafkaio.clients import new_consumer
+from kafkaio.records import record_headers
 from tests.edge.gateway.conftest import Cluster
 from tests.live.peers import eventually
 
@@ -92,7 +93,7 @@ class Node:
 
 def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
     """Places of a topic's records in the order of the log, and which are tombstones."""
-    consumer = Consumer(consumer_config(cluster.kafka) | {"enable.partition.eof": True})
+    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.retained, partition_of(topic.encode(), PARTITIONS), 0)])
     found = []
     while (message := consumer.poll(PATIENCE)) is not None and message.error() is None:
@@ -173,7 +174,7 @@ async def test_what_a_killed_gateway_had_published_is_retained(cluster: Cluster,
             partial(noted, durable),
         )  # fmt: skip
         await asyncio.wait_for(durable.wait(), PATIENCE)
-    consumer = Consumer(consumer_config(cluster.kafka) | {"enable.partition.eof": True})
+    consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.publishes, partition, 0) for partition in range(3)])
     while len(published) < 3:
         message = consumer.poll(PATIENCE)

@@ -19,10 +19,11 @@ from contracts.will_record import Will as StoredWill
 from contracts.will_record import will_header
 from edge.gateway.gateway import Gateway
 from edge.gateway.ingress import message_properties
-from edge.gateway.kafka_clients import end_offsets, record_headers
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
+from kafkaio.offsets import end_offsets
+from kafkaio.records import record_headers
 from tests.live.peers import eventually
 
 if TYPE_CHECKING:

@@ -7,20 +7,21 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import TopicPartition
 
 from contracts import command_answer, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.session_census import Census
 from contracts.session_event import Subscription
-from edge.gateway.errors import KafkaNotReadyError
-from edge.gateway.kafka_clients import consumer_config, partition_count, transaction_config
 from edge.gateway.sessions import transactions
 from edge.gateway.sessions.effects import Effect, Reply, Subscribe
 from edge.gateway.sessions.partition import OwnedPartition
 from edge.gateway.sessions.plain_effects import PlainEffects
 from edge.gateway.sessions.transactions import Transactions
+from kafkaio.clients import new_consumer, new_transactional_producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import partition_count
 
 MEMBER, ALONE = Subscription("$share/g/a", 1), Subscription("b", 1)
 EFFECTS: list[Effect] = [
@@ -35,9 +36,9 @@ def commit(kafka: str, topics: KafkaTopics) -> int:
     for topic in (topics.publishes, topics.session_requests, topics.command_answers, topics.persisted):
         partition_count(kafka, topic)
     partitions = partition_count(kafka, topics.subscriptions)
-    producer = Producer(transaction_config(kafka, f"{topics.prefix}-0"))
+    producer = new_transactional_producer(kafka, f"{topics.prefix}-0")
     producer.init_transactions(60)
-    group = Consumer(consumer_config(kafka) | {"group.id": topics.prefix})
+    group = new_consumer(kafka, {"group.id": topics.prefix})
     plain = PlainEffects(kafka, topics, partitions)
     owned: Any = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
     work = Transactions(kafka, topics, plain)
@@ -49,7 +50,7 @@ def commit(kafka: str, topics: KafkaTopics) -> int:
 
 def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
     """The first record of a partition."""
-    consumer = Consumer(consumer_config(kafka))
+    consumer = new_consumer(kafka)
     consumer.assign([TopicPartition(topic, partition, 0)])
     message = consumer.poll(60)
     consumer.close()

@@ -11,7 +11,7 @@ from confluent_kafka import KafkaException, Producer
 
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic
-from telemetry.log_lag import LogLag
+from kafkaio.log_lag import LogLag
 
 pytestmark = pytest.mark.live
 
@@ -22,7 +22,7 @@ FUTURE_MS = 4_000_000_000_000
 @pytest.fixture
 def log(kafka: object, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> Iterator[LogLag]:
     """An empty topic of two partitions, on a Kafka that may take its time."""
-    monkeypatch.setattr("telemetry.log_lag._SECONDS_TO_ANSWER", 60.0)
+    monkeypatch.setattr("kafkaio.log_lag._SECONDS_TO_ANSWER", 60.0)
     bootstrap = str(kafka.bootstrap)  # type: ignore[attr-defined] # LiveKafka, which no module can import
     name = unique("lag")
     with topic_administration(bootstrap) as administration:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from telemetry.librdkafka import AGAIN_SECONDS, QUIET, TOLD, KafkaLog
+from kafkaio.client_log import AGAIN_SECONDS, LOGGED, QUIET, KafkaLog
 
 THREAD = "[thrd:k1:9092/bootstrap]: "
 REFUSED = "Connect to ipv4#10.0.0.7:9092 failed: Connection refused (after 3ms in state CONNECT)"
@@ -21,7 +21,7 @@ Lines = Callable[[], list[str]]
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Lines:
     """Tells what has been logged."""
-    caplog.set_level(logging.INFO, "telemetry.librdkafka")
+    caplog.set_level(logging.INFO, "kafkaio.client_log")
     return lambda: [record.getMessage() for record in caplog.records]
 
 
@@ -118,7 +118,7 @@ def test_clients_of_a_kafka_that_is_away_say_one_line_and_write_nothing(
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         away = {"bootstrap.servers": address, "group.id": "g"}
         heard = Heard()
-        told = [Consumer(away | TOLD | {"logger": heard}) for _ in range(2)]
+        told = [Consumer(away | LOGGED | {"logger": heard}) for _ in range(2)]
         quiet = Producer(QUIET | {"bootstrap.servers": address})
         while heard.count < 4:  # pytest's timeout ends it
             for one in told:

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
-from telemetry.librdkafka import QUIET
+from kafkaio.clients import new_consumer
+from kafkaio.connection import Kafka
 
 _SECONDS_TO_ANSWER = 4.0
 _LATEST = -1
@@ -20,24 +21,17 @@ _LATEST = -1
 class LogLag:
     """Asks Kafka about one topic; its methods block, and are for one thread at a time."""
 
-    def __init__(self, kafka: str, topic: str) -> None:
+    def __init__(self, kafka: Kafka, topic: str) -> None:
         """Nothing is asked yet; `kafka` is the bootstrap servers."""
         self.topic = topic
-        self._consumer = Consumer(
-            QUIET
-            | {
-                "bootstrap.servers": kafka,
-                "group.id": "sluicemq-telemetry",  # librdkafka wants a name; nothing is ever committed under it
-                "enable.auto.commit": False,
-                "auto.offset.reset": "earliest",
+        self._consumer = new_consumer(
+            kafka,
+            {
                 "enable.partition.eof": True,
-                "isolation.level": "read_committed",
-                "fetch.wait.max.ms": 10,  # how long the end of a partition takes to be told
-                "fetch.message.max.bytes": 65_536,  # one record is looked at
+                "fetch.wait.max.ms": 10,
+                "fetch.message.max.bytes": 65_536,
                 "queued.max.messages.kbytes": 256,
-                "reconnect.backoff.max.ms": 1_000,
-                "topic.metadata.refresh.interval.ms": 2_000,
-            }
+            },
         )
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
 """What librdkafka, the Kafka client of all parts, has to say: as lines of the process' own log, each said once.
 
 By itself it writes to standard error, for each client and each attempt to connect. Python is told only when it polls,
-and what it is not told is kept: so a client that is polled all the time gets `TOLD`, and any other `QUIET`, for what
+and what it is not told is kept: so a client that is polled all the time gets `LOGGED`, and any other `QUIET`, for what
 fails there its caller hears of anyhow. One client of a process that tells is enough to know that Kafka is away.
 """
 
@@ -68,7 +68,7 @@ class KafkaLog:
             return True
 
 
-TOLD: dict[str, Any] = {"logger": KafkaLog(), "log_level": 6}
+LOGGED: dict[str, Any] = {"logger": KafkaLog(), "log_level": 6}
 """For the configuration of a client that is polled all the time."""
 QUIET: dict[str, str | int | float | bool] = {"log_level": 2}
 """For that of any other: only what ends the client is written, to standard error."""

@@ -1,0 +1,35 @@
+"""The only package that configures or constructs a Kafka client; it also gives Spark its Kafka options.
+
+The client classes are exported for type annotations. Construct clients with `kafkaio.clients`.
+"""
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicCollection,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
+from confluent_kafka.cimpl import NewTopic
+
+from kafkaio.connection import Kafka, KafkaConnection
+
+__all__ = [
+    "OFFSET_BEGINNING",
+    "AdminClient",
+    "ConfigResource",
+    "Consumer",
+    "Kafka",
+    "KafkaConnection",
+    "KafkaError",
+    "KafkaException",
+    "Message",
+    "NewTopic",
+    "Producer",
+    "TopicCollection",
+    "TopicPartition",
+]

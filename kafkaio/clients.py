@@ -1,0 +1,132 @@
+"""Constructs every librdkafka client, so that all of them agree on security, timeouts and durability.
+
+Pass `logged=True` only for a client that is polled regularly: librdkafka queues its log lines until the next poll.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from confluent_kafka import Consumer, Producer
+from confluent_kafka.admin import AdminClient
+
+from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES, MAX_SESSION_RECORD_BYTES
+from kafkaio.client_log import LOGGED, QUIET
+from kafkaio.connection import Kafka, KafkaConnection, resolve
+from kafkaio.security import OAuthLogin, PasswordLogin
+
+Config = Mapping[str, Any]
+"""Properties by librdkafka's names."""
+
+START_TIMEOUT = 30.0
+"""Seconds that a starting component waits for Kafka."""
+
+_PRODUCER = {
+    "acks": "all",
+    "enable.idempotence": True,
+    "message.timeout.ms": 0,  # retry forever: a record that was given up could be overtaken (I1, I3)
+    "message.max.bytes": MAX_PUBLISH_RECORD_BYTES,
+    "partitioner": "murmur2_random",  # Java's, so that all writers put a key in the same partition
+    "queue.buffering.max.messages": 100_000,
+    "queue.buffering.max.kbytes": 65_536,
+    "linger.ms": 0,  # publishes are appended many at a time, so batches form anyway
+}
+_TRANSACTIONAL_PRODUCER = {
+    "transaction.timeout.ms": 30_000,  # a successor aborts an open transaction without waiting for this
+    "message.max.bytes": MAX_SESSION_RECORD_BYTES,
+    "partitioner": "murmur2_random",
+    "linger.ms": 20,  # a commit flushes at once; until then, records gather in one batch
+}
+_CONSUMER = {
+    "group.id": "sluicemq-gateway",  # the client requires one; nothing is committed under it
+    "enable.auto.commit": False,
+    "auto.offset.reset": "earliest",  # skip only what retention has deleted
+    "isolation.level": "read_committed",
+    "fetch.max.bytes": 16 << 20,
+    "fetch.message.max.bytes": MAX_ROUTED_RECORD_BYTES,
+    "queued.max.messages.kbytes": 32_768,  # bounds the memory of a reader under back-pressure
+}
+
+
+def new_producer(kafka: Kafka, overrides: Config | None = None, *, logged: bool = False) -> Producer:
+    """An idempotent producer that retries until all in-sync replicas have the record."""
+    return Producer(_producer_config(resolve(kafka), logged) | _PRODUCER | dict(overrides or {}))
+
+
+def new_transactional_producer(
+    kafka: Kafka, transactional_id: str, overrides: Config | None = None
+) -> Producer:
+    """A producer whose `init_transactions` fences earlier producers with the same id."""
+    config = _producer_config(resolve(kafka), logged=False) | _TRANSACTIONAL_PRODUCER | dict(overrides or {})
+    # librdkafka rejects a request timeout that is not shorter than the transaction's.
+    config["socket.timeout.ms"] = min(config["socket.timeout.ms"], config["transaction.timeout.ms"] - 100)
+    return Producer(config | {"transactional.id": transactional_id})
+
+
+def new_consumer(kafka: Kafka, overrides: Config | None = None, *, logged: bool = False) -> Consumer:
+    """A read_committed consumer for manual assignment or, with `group_settings`, a member of a group."""
+    return Consumer(_common_config(resolve(kafka), logged) | _CONSUMER | dict(overrides or {}))
+
+
+def new_admin(kafka: Kafka, overrides: Config | None = None, *, logged: bool = False) -> AdminClient:
+    """An admin client; keep a reference to it until its futures are done."""
+    return AdminClient(_common_config(resolve(kafka), logged) | dict(overrides or {}))
+
+
+def group_settings(group: str, name: str, session_timeout_ms: int) -> dict[str, Any]:
+    """Overrides for a group member that keeps its partitions through a rebalance."""
+    return {
+        "group.id": group,
+        "client.id": name,
+        "partition.assignment.strategy": "cooperative-sticky",
+        "session.timeout.ms": session_timeout_ms,
+        "heartbeat.interval.ms": 500,  # heartbeat responses announce a rebalance
+        # Longer than a batch takes, but short: a coordinator that restarts waits this long for members that have since
+        # rejoined under new ids, and meanwhile no partition has an owner.
+        "max.poll.interval.ms": max(15_000, session_timeout_ms),
+    }
+
+
+def _producer_config(connection: KafkaConnection, logged: bool) -> dict[str, Any]:
+    return _common_config(connection, logged) | {"compression.type": connection.compression or "none"}
+
+
+def _common_config(connection: KafkaConnection, logged: bool) -> dict[str, Any]:
+    return {
+        **(LOGGED if logged else QUIET),
+        **_security_config(connection),
+        "bootstrap.servers": connection.bootstrap,
+        "allow.auto.create.topics": False,  # such a topic would be neither compacted nor replicated
+        "log.connection.close": False,
+        "reconnect.backoff.max.ms": 1_000,
+        "socket.timeout.ms": connection.timeout_ms,
+        "socket.connection.setup.timeout.ms": connection.timeout_ms,
+        # Only a refresh reveals that a frozen broker has lost its partitions; the default is five minutes.
+        "topic.metadata.refresh.interval.ms": 2_000,
+    }
+
+
+def _security_config(connection: KafkaConnection) -> dict[str, str]:
+    config: dict[str, str | None] = {"security.protocol": connection.protocol}
+    if tls := connection.tls:
+        config |= {
+            "ssl.ca.pem": tls.authorities,
+            "ssl.certificate.pem": tls.certificate,
+            "ssl.key.pem": tls.key,
+            "ssl.endpoint.identification.algorithm": "https" if tls.verify_hostname else "none",
+        }
+    match connection.login:
+        case PasswordLogin(mechanism, username, password):
+            config |= {"sasl.mechanism": mechanism, "sasl.username": username, "sasl.password": password}
+        case OAuthLogin() as login:
+            config |= {
+                "sasl.mechanism": login.mechanism,
+                "sasl.oauthbearer.method": "oidc",
+                "sasl.oauthbearer.token.endpoint.url": login.token_url,
+                "sasl.oauthbearer.client.id": login.client_id,
+                "sasl.oauthbearer.client.secret": login.client_secret,
+                "sasl.oauthbearer.scope": login.scope,
+                "sasl.oauthbearer.extensions": ",".join(map("=".join, login.extensions)),
+            }
+    return {name: value for name, value in config.items() if value}

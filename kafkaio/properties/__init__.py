@@ -1,0 +1,1 @@
+"""Reads client.properties files, in Java or librdkafka spelling."""
