@@ -1,0 +1,79 @@
+"""Batched polling, shared by the continuous reader and the range reader."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import cast
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message
+
+from kafkaio.offsets import Partition
+
+READER_SETTINGS: dict[str, str | int | float | bool] = {
+    "enable.partition.eof": True,
+    # By default a full prefetch queue pauses fetching for 1 s, though a reader empties it in a tenth of that.
+    "fetch.queue.backoff.ms": 10,
+    "fetch.error.backoff.ms": 100,
+    # A frozen leader sends no error, so only the periodic refresh finds its successor.
+    "topic.metadata.refresh.interval.ms": 1_000,
+}
+
+offset_of = cast(Callable[[Message], int], Message.offset)
+"""The offset of a consumed record."""
+
+
+@dataclass(slots=True)
+class Batch:
+    """The result of one poll."""
+
+    records: list[Message]
+    """In offset order within each partition; never error events."""
+    ends: dict[Partition, int] = field(default_factory=dict)
+    """The end offsets of the partitions whose end was reached."""
+    errors: list[KafkaError] = field(default_factory=list)
+    """Non-fatal errors; the consumer keeps retrying."""
+    version: int = 0
+    """The number of the last `LogReader.change` that was applied before the poll."""
+
+    def positions(self) -> dict[Partition, int]:
+        """The next offset of each partition in this batch, past transaction markers at its end."""
+        last = {(record.topic(), record.partition()): record for record in self.records}
+        positions = {cast(Partition, partition): offset_of(record) + 1 for partition, record in last.items()}
+        for partition, end in self.ends.items():
+            positions[partition] = max(end, positions.get(partition, 0))
+        return positions
+
+
+def poll_batch(consumer: Consumer, size: int, seconds: float) -> Batch | None:
+    """Wait for one record or event, then add those already fetched, up to `size`; None on timeout.
+
+    Raises:
+        KafkaException: The consumer had a fatal error.
+    """
+    first = consumer.poll(seconds)  # `consume` with a timeout would wait for a full batch
+    if first is None:
+        return None
+    messages = [first, *consumer.consume(size - 1, 0)]
+    if not any(map(Message.error, messages)):
+        return Batch(messages)
+    batch = Batch([])
+    for message in messages:
+        error = message.error()
+        if error is None:
+            batch.records.append(message)
+        elif error.code() == KafkaError._PARTITION_EOF:
+            batch.ends[cast(Partition, (message.topic(), message.partition()))] = offset_of(message)
+        elif error.fatal() or error.code() == KafkaError._FATAL:
+            raise KafkaException(error)
+        else:
+            batch.errors.append(error)
+    return batch
+
+
+def last_per_key(batches: Iterable[list[Message]]) -> list[Message]:
+    """What compaction would leave of one partition, tombstones included, in offset order."""
+    latest: dict[bytes | None, Message] = {}
+    for records in batches:
+        latest.update(zip(map(Message.key, records), records, strict=True))  # no bytecode per record
+    return sorted(latest.values(), key=offset_of)

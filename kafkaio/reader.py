@@ -1,0 +1,141 @@
+"""Continuous reading of manually assigned partitions, in a thread."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+import queue
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from enum import Enum
+from typing import Any
+
+from confluent_kafka import Consumer, TopicPartition
+
+from kafkaio.batches import READER_SETTINGS, Batch, poll_batch
+from kafkaio.clients import new_consumer
+from kafkaio.connection import Kafka
+
+log = logging.getLogger(__name__)
+
+_POLL = 0.05  # seconds that a change or a stop may wait; an empty poll costs about 20 µs
+
+
+class Change(Enum):
+    """A change to the assignment; the value names the consumer's method."""
+
+    ADD = "incremental_assign"
+    REMOVE = "incremental_unassign"
+    PAUSE = "pause"
+    RESUME = "resume"
+
+
+class LogReader:
+    """One consumer and one thread, which passes each batch to a callback.
+
+    Outages are retried without limit. A fatal consumer error, or an exception in the callback, ends the reader,
+    because continuing would skip records. It is kept in `failure` and raised in the reader's thread, where
+    `threading.excepthook` sees it (I16).
+    """
+
+    def __init__(
+        self,
+        kafka: Kafka,
+        name: str,
+        take: Callable[[Batch], None],
+        *,
+        loop: asyncio.AbstractEventLoop | None = None,
+        with_ends: bool = False,
+        batch_size: int = 2_000,
+        overrides: Mapping[str, Any] | None = None,
+    ) -> None:
+        """Prepare the reader; `start` connects.
+
+        Args:
+            kafka: The cluster.
+            name: For the thread and the log.
+            take: Receives each batch.
+            loop: The event loop that calls `take`; by default the reader's thread does. A busy loop holds the reader
+                back, so at most two batches are in memory.
+            with_ends: Whether batches report the ends of partitions, which `Batch.positions` needs.
+            batch_size: The most records in a batch. A gateway handles the default in about 10 ms.
+            overrides: librdkafka settings.
+        """
+        self.failure: Exception | None = None
+        """What ended the reader, if anything did."""
+        self._kafka, self._name, self._take, self._loop = kafka, name, take, loop
+        self._batch_size = batch_size
+        self._settings = {**READER_SETTINGS, "enable.partition.eof": with_ends, **(overrides or {})}
+        self._changes: queue.SimpleQueue[tuple[Change, TopicPartition]] = queue.SimpleQueue()
+        self._requested = self._applied = 0
+        self._taken = threading.Semaphore(1)
+        self._stopping = threading.Event()
+        self._thread = threading.Thread(target=self._run, name=f"reader-{name}", daemon=True)
+
+    def start(self, partitions: Iterable[TopicPartition] = ()) -> None:
+        """Start reading these partitions, each from its offset."""
+        for partition in partitions:
+            self.change(Change.ADD, partition)
+        self._thread.start()
+
+    def change(self, change: Change, partition: TopicPartition) -> int:
+        """Request a change, always from the same thread. Returns the lowest `Batch.version` that reflects it."""
+        self._changes.put((change, partition))
+        self._requested += 1
+        return self._requested
+
+    def stop(self) -> None:
+        """Stop and disconnect; batches not yet delivered are dropped."""
+        self._stopping.set()
+        self._taken.release()
+        if self._thread.is_alive():
+            self._thread.join()
+
+    def _run(self) -> None:
+        consumer = None
+        try:
+            consumer = new_consumer(self._kafka, self._settings, logged=True)
+            self._read(consumer)
+        except Exception as error:
+            self.failure = error
+            raise
+        finally:
+            if consumer is not None:
+                consumer.close()
+
+    def _read(self, consumer: Consumer) -> None:
+        while not self._stopping.is_set():
+            self._apply_changes(consumer)
+            batch = poll_batch(consumer, self._batch_size, _POLL)
+            if batch is None:
+                continue
+            batch.version = self._applied
+            for error in batch.errors:
+                log.warning("Reader %s is retrying: %s", self._name, error.str())
+            if self._loop is None:
+                self._take(batch)
+                continue
+            self._taken.acquire()
+            if not self._stopping.is_set():
+                self._loop.call_soon_threadsafe(self._deliver, batch)
+        if self.failure is not None:
+            raise self.failure
+
+    def _deliver(self, batch: Batch) -> None:
+        try:
+            if not self._stopping.is_set():
+                self._take(batch)
+        except Exception as error:
+            self.failure = error
+            self._stopping.set()
+        finally:
+            self._taken.release()
+
+    def _apply_changes(self, consumer: Consumer) -> None:
+        if self._changes.empty():
+            return
+        changes = [self._changes.get() for _ in range(self._changes.qsize())]
+        for change, run in itertools.groupby(changes, key=lambda one: one[0]):
+            getattr(consumer, change.value)([partition for _, partition in run])
+        self._applied += len(changes)

@@ -1,0 +1,58 @@
+"""librdkafka's mock cluster with the fault controls that confluent-kafka does not expose."""
+
+import ctypes
+from ctypes import c_char_p, c_void_p
+
+from confluent_kafka import Producer, cimpl
+
+_library = ctypes.CDLL(cimpl.__file__)  # also resolves the symbols of the librdkafka that it links to
+for _name in ("rd_kafka_conf_new", "rd_kafka_new", "rd_kafka_mock_cluster_new"):
+    getattr(_library, _name).restype = c_void_p
+_library.rd_kafka_mock_cluster_bootstraps.restype = c_char_p
+
+
+class MockCluster:
+    """Brokers 1 to 3 on loopback."""
+
+    def __init__(self):
+        config = c_void_p(_library.rd_kafka_conf_new())
+        _library.rd_kafka_conf_set(config, b"log_level", b"2", None, 0)
+        self._handle = c_void_p(_library.rd_kafka_new(0, config, None, 0))
+        self._cluster = c_void_p(_library.rd_kafka_mock_cluster_new(self._handle, 3))
+        self.bootstrap = _library.rd_kafka_mock_cluster_bootstraps(self._cluster).decode()
+
+    def close(self):
+        _library.rd_kafka_mock_cluster_destroy(self._cluster)
+        _library.rd_kafka_destroy(self._handle)
+
+    def create(self, topic, partitions=1):
+        """Create a topic led by broker 1."""
+        self._call("topic_create", topic.encode(), partitions, 3)
+        for partition in range(partitions):
+            self.elect(topic, 1, partition)
+
+    def elect(self, topic, broker, partition=0):
+        self._call("partition_set_leader", topic.encode(), partition, broker)
+
+    def kill(self, broker):
+        self._call("broker_set_down", broker)
+
+    def freeze(self, broker):
+        """Accept connections and never answer."""
+        self._call("broker_set_rtt", broker, 600_000)
+
+    def fail_topic(self, topic, code):
+        self._call("topic_set_error", topic.encode(), code)
+
+    def fail_next_produce(self, code):
+        self._call("push_request_errors_array", 0, ctypes.c_size_t(1), (ctypes.c_int * 1)(code))
+
+    def write(self, topic, records, partition=0):
+        """Append (key, value) or (key, value, headers) records, bootstrapping from broker 3."""
+        producer = Producer({"bootstrap.servers": self.bootstrap.split(",")[2], "log_level": 2})
+        for key, value, *headers in records:
+            producer.produce(topic, value, key, partition, headers=headers[0] if headers else None)
+        assert producer.flush(60) == 0
+
+    def _call(self, name, *arguments):
+        getattr(_library, f"rd_kafka_mock_{name}")(self._cluster, *arguments)
