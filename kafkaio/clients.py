@@ -21,6 +21,8 @@ Config = Mapping[str, Any]
 
 START_TIMEOUT = 30.0
 """Seconds that a starting component waits for Kafka."""
+READER_GROUP = "sluicemq-gateway"
+"""confluent-kafka requires a group id even for manual assignment. Nobody joins this group or commits to it."""
 
 _PRODUCER = {
     "acks": "all",
@@ -39,7 +41,7 @@ _TRANSACTIONAL_PRODUCER = {
     "linger.ms": 20,  # a commit flushes at once; until then, records gather in one batch
 }
 _CONSUMER = {
-    "group.id": "sluicemq-gateway",  # the client requires one; nothing is committed under it
+    "group.id": READER_GROUP,
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",  # skip only what retention has deleted
     "isolation.level": "read_committed",

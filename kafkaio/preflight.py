@@ -7,44 +7,111 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Iterable
+from collections.abc import Collection
 
 from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
 
-from kafkaio.clients import new_admin
-from kafkaio.connection import Kafka, resolve
-from kafkaio.errors import KafkaAccessError
+from kafkaio.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
+from kafkaio.clients import READER_GROUP, new_admin
+from kafkaio.connection import Kafka, KafkaConnection, resolve
+from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
+from kafkaio.security import OAuthLogin
 
 log = logging.getLogger(__name__)
 
-_ATTEMPT = 0.3  # seconds between looks at the client's errors
+_FIRST_ATTEMPT = 0.3  # seconds; later attempts are longer, for slow links
+_ACLS_SHOWN = 6
 
 
 def check_access(
     kafka: Kafka,
     *,
-    read: Iterable[str] = (),
-    write: Iterable[str] = (),
-    groups: Iterable[str] = (),
-    transactional_ids: Iterable[str] = (),
+    read: Collection[str] = (),
+    write: Collection[str] = (),
+    groups: Collection[str] = (),
+    transactional_ids: Collection[str] = (),
 ) -> bool:
-    """Connect once. Returns False if Kafka is unreachable.
+    """Connect once, and check the ACLs of the given topics, groups and transactional ids.
+
+    Returns:
+        False if Kafka is unreachable; the caller decides whether to wait for it.
 
     Raises:
-        KafkaAccessError: The handshake or the login failed.
+        KafkaAccessError: The TLS handshake or the login failed, or an ACL is missing.
     """
-    del read, write, groups, transactional_ids
     connection = resolve(kafka)
+    if connection.ignored:
+        log.warning(
+            "Ignoring these properties of %s: %s", connection.config_file, ", ".join(connection.ignored)
+        )
+    if isinstance(connection.login, OAuthLogin):
+        from kafkaio.oauth import fetch_token  # only OAuth needs an HTTP client
+
+        try:
+            fetch_token(connection.login)
+        except KafkaNotReadyError as error:
+            log.warning("%s", error)
+            return False
+    admin = _connect(connection)
+    if admin is None:
+        return False
+    missing = list(missing_topic_acls(admin, read, write))
+    if connection.login or connection.tls:  # these take a while on a new cluster, and need a principal
+        missing += missing_group_acls(admin, [*groups, READER_GROUP] if read else groups)
+        missing += missing_transaction_acls(connection, transactional_ids)
+    if missing:
+        more = f" and {len(missing) - _ACLS_SHOWN} more" if len(missing) > _ACLS_SHOWN else ""
+        raise KafkaAccessError(
+            f"Kafka at {connection} denied access. Missing ACLs: {', '.join(missing[:_ACLS_SHOWN])}{more}. "
+            "Grant them (see docs/kafka.md), or check the topic prefix."
+        )
+    return True
+
+
+def _connect(connection: KafkaConnection) -> AdminClient | None:
     errors: list[KafkaError] = []
-    admin = new_admin(connection, {"error_cb": errors.append})
-    deadline = time.monotonic() + connection.timeout_ms / 1_000
+    # All brokers at once, so that a frozen one delays nothing.
+    admin = new_admin(connection, {"error_cb": errors.append, "enable.sparse.connections": False})
+    deadline, attempt = time.monotonic() + connection.timeout_ms / 1_000, _FIRST_ATTEMPT
     while time.monotonic() < deadline:
         try:
-            admin.list_topics(timeout=_ATTEMPT)
-            return True
+            admin.list_topics("__consumer_offsets", timeout=attempt)  # any one topic keeps the answer small
         except KafkaException:
             admin.poll(0)
+        else:
+            return admin
         for error in errors:
-            if error.code() in (KafkaError._AUTHENTICATION, KafkaError._SSL):
-                raise KafkaAccessError(f"Kafka at {connection} rejected the connection: {error.str()}")
-    return False
+            if cause := _rejection(error, connection):
+                raise KafkaAccessError(f"Cannot connect to Kafka at {connection}: {cause}.")
+        attempt *= 1.3
+    if any("Disconnected" in error.str() or error.code() == KafkaError._SSL for error in errors):
+        # Not an error: a load balancer without a healthy broker does the same.
+        log.warning(
+            "Kafka at %s closes %s connections; check security.protocol in --kafka-config",
+            connection,
+            connection.protocol,
+        )
+    return None
+
+
+def _rejection(error: KafkaError, connection: KafkaConnection) -> str | None:
+    """The cause and the remedy, if retrying cannot help."""
+    text = error.str().lower()
+    if "certificate verify failed" in text:
+        return (
+            "the broker's certificate is not trusted, has expired or is for another host name; "
+            "check the address, and set ssl.truststore.location or ssl.ca.location to the cluster's CA"
+        )
+    if "alert" in text and ("certificate" in text or "unknown ca" in text):
+        return (
+            "the broker requires a client certificate from a CA that it trusts; check ssl.keystore.location"
+        )
+    if error.code() != KafkaError._AUTHENTICATION or connection.login is None or "local: " in text:
+        return None  # librdkafka also reports a connection lost during the login as an authentication error
+    mechanism = connection.login.mechanism
+    if "handshake" in text:
+        return f"the listener does not offer SASL {mechanism}; check sasl.mechanism and security.protocol"
+    if isinstance(connection.login, OAuthLogin):
+        return "the broker rejected the OAuth token; check its audience, issuer and scope"
+    return f"{mechanism} authentication failed for user {connection.login.username!r}; check the username and password"

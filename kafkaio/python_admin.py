@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
 import tempfile
 from typing import Any
@@ -23,25 +24,35 @@ def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
         KafkaNotReadyError: No broker answers.
     """
     connection = resolve(kafka)
-    timeout_ms = round(1_000 * seconds)
-    try:
-        return KafkaAdminClient(
-            bootstrap_servers=connection.bootstrap.split(","),
-            client_id="sluicemq-admin",
-            bootstrap_timeout_ms=timeout_ms,
-            request_timeout_ms=timeout_ms,
-            **_security_arguments(connection),
-        )
-    except (KafkaError, OSError, ValueError) as error:
-        raise KafkaNotReadyError(
-            f"No Kafka answers at {connection}: check the address and that it runs."
-        ) from error
+    servers = connection.bootstrap.split(",")
+    arguments = _security_arguments(connection)
+    networks: list[Any] = []
+
+    def new_network(**config: Any) -> Any:
+        networks.append(KafkaAdminClient.DEFAULT_CONFIG["kafka_client"](**config))
+        return networks[-1]
+
+    # One server at a time: kafka-python would spend its whole timeout on a frozen one.
+    for server in servers:
+        try:
+            return KafkaAdminClient(
+                bootstrap_servers=[server],
+                client_id="sluicemq-admin",
+                bootstrap_timeout_ms=round(1_000 * seconds / min(len(servers), 3)),
+                request_timeout_ms=round(1_000 * seconds),
+                kafka_client=new_network,
+                **arguments,
+            )
+        except (KafkaError, OSError, ValueError):
+            while networks:  # a failed constructor leaves its I/O thread running
+                networks.pop().close()
+    raise KafkaNotReadyError(f"No Kafka answers at {connection}: check the address and that it runs.")
 
 
 def _security_arguments(connection: KafkaConnection) -> dict[str, Any]:
     arguments: dict[str, Any] = {"security_protocol": connection.protocol}
     if connection.tls:
-        arguments["ssl_context"] = _ssl_context(connection.tls)
+        arguments["ssl_context"] = _ssl_context(connection.tls, connection.timeout_ms / 1_000)
     match connection.login:
         case PasswordLogin(mechanism, username, password):
             arguments |= {
@@ -57,11 +68,25 @@ def _security_arguments(connection: KafkaConnection) -> dict[str, Any]:
     return arguments
 
 
-def _ssl_context(tls: Tls) -> ssl.SSLContext:
-    context = ssl.create_default_context(cadata=tls.authorities)
-    context.verify_flags &= (
-        ~ssl.VERIFY_X509_STRICT
-    )  # Python 3.13 would reject CAs that the other clients accept
+class _BoundedHandshake(ssl.SSLContext):
+    """Completes the handshake with a timeout; kafka-python would wait forever for a frozen broker."""
+
+    seconds: float
+
+    def wrap_socket(self, sock: socket.socket, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        sock.settimeout(self.seconds)
+        wrapped = super().wrap_socket(sock, *args, **kwargs | {"do_handshake_on_connect": True})
+        wrapped.setblocking(False)
+        return wrapped
+
+
+def _ssl_context(tls: Tls, seconds: float) -> ssl.SSLContext:
+    context = _BoundedHandshake(ssl.PROTOCOL_TLS_CLIENT)
+    context.seconds = seconds
+    if tls.authorities:
+        context.load_verify_locations(cadata=tls.authorities)
+    else:
+        context.load_default_certs()
     context.check_hostname = tls.verify_hostname
     if tls.certificate and tls.key:
         # The ssl module loads keys from files only. This one is readable by its owner alone, and removed at once.

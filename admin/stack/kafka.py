@@ -107,8 +107,7 @@ class KafkaBroker:
         if not formatted.exists():
             self._format()
             formatted.touch()
-        options = (f"-Xmx{self.heap_mib}m", *_JAVA, *use_archive("kafka", self.class_path()))
-        command = [*self._java(*options), "kafka.Kafka", str(self._properties)]
+        command = broker_command(self._properties, self.heap_mib)
         return Part("kafka", command, marks=(STARTED,), patience=patience)
 
     @staticmethod
@@ -120,17 +119,29 @@ class KafkaBroker:
     def _properties(self) -> Path:
         return self.data / "kafka.properties"
 
-    def _java(self, *options: str) -> list[str]:
-        logging = f"-Dlog4j2.configurationFile={Path(__file__).with_name('log4j2.properties')}"
-        return [find_java(), *options, logging, "-cp", ":".join(map(str, self.class_path()))]
-
     def _format(self) -> None:
-        command = [*self._java("-Xmx128m", "-XX:TieredStopAtLevel=1"), "kafka.tools.StorageTool", "format"]
-        command += ["--ignore-formatted", "--cluster-id", _cluster_id(), "--config", str(self._properties)]
+        command = [*storage_command(self._properties), "--ignore-formatted", "--cluster-id", _cluster_id()]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             said = (done.stdout + done.stderr).strip().splitlines()[-1:]
             raise PartError(f"Kafka's storage in {self.data} could not be formatted ({' '.join(said)}).")
+
+
+def broker_command(properties: Path, heap_mib: int, *java_options: str) -> list[str]:
+    """The command that runs a broker from the cached jars."""
+    options = (f"-Xmx{heap_mib}m", *_JAVA, *use_archive("kafka", broker_jars()), *java_options)
+    return [*_java(*options), "kafka.Kafka", str(properties)]
+
+
+def storage_command(properties: Path) -> list[str]:
+    """The command that formats a broker's storage; append `--cluster-id`."""
+    java = _java("-Xmx128m", "-XX:TieredStopAtLevel=1")
+    return [*java, "kafka.tools.StorageTool", "format", "--config", str(properties)]
+
+
+def _java(*options: str) -> list[str]:
+    logging = f"-Dlog4j2.configurationFile={Path(__file__).with_name('log4j2.properties')}"
+    return [find_java(), *options, logging, "-cp", ":".join(map(str, broker_jars()))]
 
 
 def _cluster_id() -> str:

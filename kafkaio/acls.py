@@ -1,0 +1,91 @@
+"""The ACLs that a deployment needs, and checks for missing ones.
+
+Only an explicit denial counts as missing: a check that times out proves nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import (  # type: ignore[attr-defined]
+    AclBinding,
+    AclOperation,
+    AclPermissionType,
+    AdminClient,
+    ResourcePatternType,
+    ResourceType,
+)
+
+from kafkaio.clients import READER_GROUP, new_transactional_producer
+from kafkaio.connection import KafkaConnection
+
+_TIMEOUT = 3.0  # seconds; a broker denies at once
+
+
+def required_acls(principal: str, prefix: str) -> list[AclBinding]:
+    """What all components together need under a topic prefix, as docs/kafka.md lists it."""
+    needed = [
+        (ResourceType.TOPIC, prefix, ("READ", "WRITE", "CREATE", "DELETE", "DESCRIBE_CONFIGS")),
+        (ResourceType.GROUP, prefix, ("READ",)),
+        (ResourceType.GROUP, READER_GROUP, ("DESCRIBE",)),
+        (ResourceType.TRANSACTIONAL_ID, prefix, ("WRITE",)),
+    ]
+    return [
+        AclBinding(
+            kind, name, ResourcePatternType.PREFIXED, principal, "*", operation, AclPermissionType.ALLOW
+        )
+        for kind, name, operations in needed
+        for operation in operations
+    ]
+
+
+def missing_topic_acls(admin: AdminClient, read: Collection[str], write: Collection[str]) -> Iterator[str]:
+    """Such as "Write on topic t". Of a topic that does not exist, only Describe can be checked."""
+    if not read and not write:
+        return
+    described = admin.describe_topics(
+        TopicCollection(sorted({*read, *write})), include_authorized_operations=True, request_timeout=_TIMEOUT
+    )
+    for topic, description in described.items():
+        try:
+            allowed = description.result().authorized_operations
+        except KafkaException as error:
+            allowed = [] if error.args[0].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED else None
+        else:
+            allowed = allowed or None  # some Kafka-compatible services report none, not even Describe
+        for operation, topics in ((AclOperation.READ, read), (AclOperation.WRITE, write)):
+            if topic in topics and allowed is not None and operation not in allowed:
+                yield f"{operation.name.title()} on topic {topic}"
+
+
+def missing_group_acls(admin: AdminClient, groups: Collection[str]) -> Iterator[str]:
+    """The groups that the principal may not even describe."""
+    requests = {
+        group: admin.list_consumer_group_offsets(
+            [ConsumerGroupTopicPartitions(group)], request_timeout=_TIMEOUT
+        )[group]
+        for group in groups
+    }
+    for group, request in requests.items():
+        error = request.exception()
+        if (
+            isinstance(error, KafkaException)
+            and error.args[0].code() == KafkaError.GROUP_AUTHORIZATION_FAILED
+        ):
+            yield f"{'Describe' if group == READER_GROUP else 'Read'} on group {group}"
+
+
+def missing_transaction_acls(
+    connection: KafkaConnection, transactional_ids: Collection[str]
+) -> Iterator[str]:
+    """The ids that no prefixed ACL covers."""
+    for transactional_id in transactional_ids:
+        # The id itself would fence whoever is using it.
+        producer = new_transactional_producer(connection, f"{transactional_id}.acl-check", {"log_level": 0})
+        try:
+            producer.init_transactions(_TIMEOUT)
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
+                return  # the coordinator is not ready, and the other ids would wait as long
+            yield f"Write on transactional ids that begin with {transactional_id}"
