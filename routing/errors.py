@@ -2,6 +2,7 @@
 
 RoutingError
 ├── RouteTableError     the subscription table cannot be read from Kafka
+│   ├── LogTruncatedError  a log ends before an offset that was read from it
 │   └── PastTableError  what the table was at a moment can't be told any more
 ├── MomentError         a place in a log was not said, or is not there
 ├── ChangeError         a change to the table, for a what-if, is none
@@ -18,6 +19,10 @@ class RoutingError(Exception):
 
 class RouteTableError(RoutingError):
     """The subscription table cannot be read from Kafka."""
+
+
+class LogTruncatedError(RouteTableError):
+    """A log ends before an offset that was read from it."""
 
 
 class PastTableError(RouteTableError):

@@ -1,7 +1,4 @@
-"""Failures: what a query died of, told from what Spark and Kafka say, and so what to do about it.
-
-Spark gives an exception of a task as text only, so texts are what is looked at.
-"""
+"""Classifies the failure of a query. Spark reports a task's exception as text only."""
 
 from __future__ import annotations
 
@@ -11,6 +8,11 @@ from dataclasses import dataclass
 _MISSING_TOPIC = re.compile(r"Topic (\S+) not present in metadata after")
 _EXPIRED = re.compile(r"Expiring \d+ record\(s\) for (\S+)-\d+:")
 _TOO_LARGE = re.compile(r"RecordTooLargeException|RecordBatchTooLargeException")
+_PYTHON_ERROR = re.compile(r'^( *)  File ".*\n(?:\1 .*\n)*\1(\S.*)', re.M)
+"""The frames of a traceback, and the exception after them."""
+_OWN_ERROR = re.compile(r"^(?:routing|kafkaio)\.errors\.\w+: ")
+_SUMMARY_CHARACTERS = 2_000
+"""Enough for a cause and its remedy; Spark can put a whole plan on one line."""
 _CHECKPOINT = re.compile(
     r"(?:file:)?(?P<file>/\S*?/(?:offsets|commits|metadata|sources)(?:/\S*?)?)(?=[\s,;:'\"\])]|\.\s|\.?$)",
     re.M,
@@ -30,7 +32,12 @@ class Failure:
     """Why a query ended."""
 
     text: str
-    """All that was said, causes included."""
+    """The message, stack trace and causes."""
+
+    @classmethod
+    def of(cls, error: Exception) -> Failure:
+        """Collect the text of an exception, with the JVM's stack trace if PySpark captured one."""
+        return cls(f"{error}\n{getattr(error, '_stackTrace', None) or ''}")
 
     @property
     def suspects(self) -> frozenset[str]:
@@ -45,10 +52,14 @@ class Failure:
     @property
     def summary(self) -> str:
         """The innermost cause in one line."""
-        causes = [line.strip() for line in self.text.splitlines() if line.startswith("Caused by:")]
-        lines = [line.strip() for line in self.text.splitlines() if line.strip()]
-        said = causes[-1].removeprefix("Caused by:").strip() if causes else (lines or ["no reason given"])[0]
-        return said[:300]
+        # The JVM's innermost cause for a Python worker only says that a traceback follows.
+        causes = (
+            [error for _, error in _PYTHON_ERROR.findall(self.text)]
+            or re.findall(r"^Caused by:(.*)", self.text, re.M)
+            or self.text.strip().splitlines()[:1]
+            or ["no reason given"]
+        )
+        return _OWN_ERROR.sub("", causes[-1].strip())[:_SUMMARY_CHARACTERS]
 
     def checkpoint_file(self, checkpoint: str) -> str | None:
         """The file of the checkpoint that the failure is about; None if it is about something else."""

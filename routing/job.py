@@ -25,6 +25,10 @@ from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import Shape
 from kafkaio import Kafka
+from kafkaio.arguments import add_kafka_options, parsed_kafka
+from kafkaio.errors import KafkaIOError
+from routing.access import check_router_access
+from routing.connection_options import connection_options
 from routing.errors import HooksError, RoutingError
 from routing.generations import GenerationFolder
 from routing.hooks.hooks import Hooks
@@ -76,7 +80,7 @@ class Settings:
 def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="routing.job", description="Route MQTT messages to gateways.")
-    parser.add_argument("--kafka", required=True, metavar="HOST:PORT", help="bootstrap servers")
+    add_kafka_options(parser)
     parser.add_argument("--checkpoint", required=True, metavar="DIR", help="where the router keeps its place")
     parser.add_argument(
         "--trigger",
@@ -118,7 +122,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     except ContractError as error:
         parser.error(str(error))
     return Settings(
-        kafka=given.kafka,
+        kafka=parsed_kafka(parser, given),
         checkpoint=given.checkpoint,
         trigger=given.trigger,
         batch_seconds=given.batch_seconds,
@@ -160,7 +164,7 @@ def start_query(
     )
     routes = (
         spark.read.format(MqttRoutes.name())
-        .option("kafka", settings.kafka)
+        .options(**connection_options(settings.kafka))
         .option("topic_prefix", settings.topics.prefix)
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
@@ -203,6 +207,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     settings = parse_arguments(arguments)
     configure_logs(settings.telemetry.log_format, settings.telemetry.log_level, part="router")
     logging.getLogger("py4j").setLevel(logging.ERROR)
+    try:
+        check_router_access(settings.kafka, settings.topics)
+    except KafkaIOError as error:
+        _say(sys.stderr, f"The router has not started: {error}")
+        return 1
     spark = SparkSession.builder.appName("sluicemq-router").getOrCreate()
     # What a query dies of is told by the supervisor, in one line; Spark would tell it many times over, in hundreds.
     spark.sparkContext.setLogLevel("FATAL")
@@ -236,7 +245,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         with observed(supervisor, settings.telemetry.listen):
             supervisor.run()
-    except RoutingError as error:
+    except (RoutingError, KafkaIOError) as error:
         _say(sys.stderr, f"The router has stopped: {error}")
         return 1
     except (Py4JError, ConnectionError, EOFError):

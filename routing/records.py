@@ -11,6 +11,7 @@ from pyspark.sql.streaming.readwriter import DataStreamWriter
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
 from kafkaio import Kafka
 from kafkaio.spark import spark_options
+from kafkaio.spark_timeouts import failover_options
 
 OFFSETS_PER_BATCH = 500_000
 """A micro-batch's bound, so that a backlog drains in steps (a real-time batch is bounded by its time)."""
@@ -20,13 +21,15 @@ def source_options(bootstrap: Kafka, topics: KafkaTopics) -> dict[str, str]:
     """What both ways of reading `tbmq.msg.all` share."""
     return {
         **spark_options(bootstrap),
+        **failover_options(bootstrap),
         "subscribe": topics.publishes,
         "includeHeaders": "true",
         # The first start routes what was published before it; a restart goes on from its checkpoint.
         "startingOffsets": "earliest",
         # Records of aborted transactions were never published.
         "kafka.isolation.level": "read_committed",
-        # What retention has removed is gone; a router that stands still would lose the rest as well.
+        "kafka.allow.auto.create.topics": "false",
+        # Skip what retention has deleted. Real-time mode ignores this option, so planning.py skips it as well.
         "failOnDataLoss": "false",
     }
 
@@ -59,9 +62,11 @@ def sink_options(bootstrap: Kafka) -> dict[str, str]:
     """How routed records are written."""
     return {
         **spark_options(bootstrap),
+        **failover_options(bootstrap),
         "kafka.acks": "all",
-        # One request at a time keeps the order, and what is sent twice, consumers drop. An idempotent producer numbers
-        # its batches, and when a broker that was fenced meanwhile expects other numbers, it sends one for ever.
+        # With one request in flight, a batch is sent only after its predecessor is acknowledged. A request that timed
+        # out but is still appended can then only add duplicates, which consumers drop (I3, I4). Idempotence is off:
+        # a broker that was fenced can expect other sequence numbers, and the producer would retry one batch forever.
         "kafka.enable.idempotence": "false",
         "kafka.max.in.flight.requests.per.connection": "1",
         # A record leaves at once; under load batches form by themselves while others are under way.
@@ -71,7 +76,6 @@ def sink_options(bootstrap: Kafka) -> dict[str, str]:
         "kafka.max.request.size": str(MAX_ROUTED_RECORD_BYTES),
         # How long one record for a missing Kafka topic may hold up a whole partition (I11).
         "kafka.max.block.ms": "10000",
-        "kafka.request.timeout.ms": "10000",
         # Never given up, and so never overtaken: the producer would go on with the next record, consumers take what is
         # below the highest they have seen for a repeat, and what was given up would be lost when it is written again.
         "kafka.delivery.timeout.ms": str(2**31 - 1),

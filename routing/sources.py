@@ -4,7 +4,7 @@
     register_sources(spark)
     spark.read.format("mqtt_routes").option("kafka", "127.0.0.1:9092").load()
 
-The packages `contracts` and `routing` must be there on the executors, too (spark-submit --py-files).
+Executors need the package too: install it there, or ship it with `--py-files`.
 """
 
 from __future__ import annotations

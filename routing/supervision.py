@@ -21,7 +21,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
-from pyspark.errors import PySparkException, StreamingQueryException
+from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
@@ -137,7 +137,7 @@ class Supervisor:
                 if time.monotonic() - began_at > STEADY_SECONDS:
                     self._failures = 0
                 self.metrics.failures.inc()
-                failure = Failure(_full_text(error))
+                failure = Failure.of(error)
                 self.chronicle.query_ended(failure.summary)
                 self._learn(failure)
 
@@ -320,14 +320,3 @@ class Supervisor:
             self._stopping.wait(BACK_OFF_SECONDS)
             return False
         return True
-
-
-def _full_text(error: Exception) -> str:
-    """All that an exception says, with the JVM's causes."""
-    parts = [str(error)]
-    if isinstance(error, StreamingQueryException):
-        parts.append(str(getattr(error, "_stackTrace", "") or ""))
-        cause = getattr(error, "_cause", None)
-        if cause is not None:
-            parts += [str(cause), str(getattr(cause, "_stackTrace", "") or "")]
-    return "\n".join(parts)

@@ -16,8 +16,8 @@ from pyspark.sql.types import StructType
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import MESSAGES_TABLE_DDL
 from kafkaio import Kafka
+from routing.connection_options import load_connection
 from routing.moments import EARLIEST, LATEST, Moment
-from routing.routes.datasource import required_option
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -27,7 +27,8 @@ class MqttMessages(DataSource):
     """All messages that were published in a range of `tbmq.msg.all`.
 
     Options:
-        kafka: Bootstrap servers; needed.
+        kafka: Bootstrap servers; by default those in `kafka_config`.
+        kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         topic_prefix: Of the Kafka topics, by default `tbmq`.
         start, end: From what moment (routing.moments), by default the earliest, to what moment, by default the latest.
     """
@@ -43,9 +44,10 @@ class MqttMessages(DataSource):
 
     def reader(self, schema: StructType) -> DataSourceReader:
         """A reader for the options given."""
+        topic = KafkaTopics(self.options.get("topic_prefix", DEFAULT_PREFIX)).publishes
         return MqttMessagesReader(
-            required_option(self.options, self.name()),
-            KafkaTopics(self.options.get("topic_prefix", DEFAULT_PREFIX)).publishes,
+            load_connection(self.options, self.name(), topic),
+            topic,
             schema,
             Moment.parse(self.options.get("start", EARLIEST)),
             Moment.parse(self.options.get("end", LATEST)),

@@ -1,6 +1,6 @@
 """The command `python -m routing.replay`: route messages of the past once more, or tell who would get them, and why.
 
-With spark-submit: `spark-submit --properties-file spark-defaults.conf routing/replay/__main__.py --kafka …`.
+`sluicemq submit replay` runs it with spark-submit.
 """
 
 from __future__ import annotations
@@ -19,7 +19,11 @@ from pyspark.sql import SparkSession
 
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from kafkaio.arguments import add_kafka_options, parsed_kafka
+from kafkaio.errors import KafkaIOError
+from kafkaio.preflight import check_access
 from routing.errors import RoutingError
+from routing.failures import Failure
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.replay.replay import Replay, replayed
 from routing.replay.run import ReplayRequest, run_replay
@@ -46,7 +50,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     parser = argparse.ArgumentParser(
         prog="routing.replay", description="Route messages of the past once more, or tell who would get them."
     )
-    parser.add_argument("--kafka", required=True, metavar="HOST:PORT", help="bootstrap servers")
+    add_kafka_options(parser)
     parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="of the Kafka topics that are read")
     parser.add_argument("--archive", metavar="DIR", help="take the messages from an archive instead of Kafka")
     moment = "earliest, latest, a time with its zone, or offsets as JSON"
@@ -83,7 +87,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     except (RoutingError, ContractError, OSError, ValueError) as error:
         parser.error(str(error))
     request = ReplayRequest(
-        kafka=given.kafka,
+        kafka=parsed_kafka(parser, given),
         source=given.topic_prefix,
         into=given.into or "",
         start=given.start,
@@ -105,23 +109,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """
     command = parse_arguments(arguments)
     logging.getLogger("py4j").setLevel(logging.ERROR)
-    spark = SparkSession.builder.appName("sluicemq-replay").getOrCreate()
-    spark.sparkContext.setLogLevel("FATAL")
+    request, source = command.request, KafkaTopics(command.request.source)
     try:
-        if command.checkpoint is not None:
-            topics = run_replay(spark, command.request, command.checkpoint)
-            for name in sorted(topics):
-                sys.stdout.write(f"wrote to {name}\n")
-        else:
-            _explain(spark, command)
-    except RoutingError as error:
-        sys.stderr.write(f"The replay has stopped: {error}\n")
+        check_access(
+            request.kafka, read=[source.subscriptions, *([] if request.archive else [source.publishes])]
+        )
+        with SparkSession.builder.appName("sluicemq-replay").getOrCreate() as spark:
+            spark.sparkContext.setLogLevel("FATAL")
+            if command.checkpoint is not None:
+                for name in sorted(run_replay(spark, request, command.checkpoint)):
+                    sys.stdout.write(f"wrote to {name}\n")
+            else:
+                _explain(spark, command)
+    except (RoutingError, KafkaIOError, PySparkException) as error:
+        sys.stderr.write(f"The replay has stopped: {Failure.of(error).summary}\n")
         return 1
-    except PySparkException as error:
-        sys.stderr.write(f"The replay has stopped: {_sentence(error)}\n")
-        return 1
-    finally:
-        spark.stop()
     if command.explain != "-":
         sys.stdout.write(ENDED + "\n")
     return 0
@@ -152,13 +154,6 @@ def _rows(given: Sequence[str]) -> list[dict[str, Any]]:
                 raise ValueError(f'{line}: write an object such as {{"client_id": "c", "filter": "a/+"}}')
             found.append(row)
     return found
-
-
-def _sentence(error: PySparkException) -> str:
-    """What our own readers said, if it was they; else the first line of what Spark says."""
-    lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-    ours = [line for line in lines if line.startswith("routing.errors.")]
-    return ours[-1].partition(": ")[2] if ours else (lines or ["Spark gave no reason"])[0]
 
 
 if __name__ == "__main__":

@@ -9,11 +9,13 @@ replay.explain(records, table).show()
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka
+from kafkaio import Kafka, KafkaConnection
+from kafkaio.preflight import check_access
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.pipeline import route
 from routing.replay.records import read_archive, read_range
@@ -32,11 +34,13 @@ class Replay:
     """Messages and tables of one cluster. Nothing is read before a DataFrame is used, but offsets."""
 
     spark: SparkSession
-    kafka: Kafka
-    """Bootstrap servers."""
+    kafka: Kafka = ""
+    """Bootstrap servers, or a loaded connection; by default the servers in `kafka_config`."""
     topics: KafkaTopics = field(default_factory=KafkaTopics)
     archive: str | None = None
     """Where to read messages from instead of Kafka: the folder of an archive."""
+    kafka_config: str | Path | None = None
+    """A client.properties file with TLS and SASL settings; by default `SLUICEMQ_KAFKA_CONFIG`."""
 
     def messages(self, start: str = EARLIEST, end: str = LATEST) -> DataFrame:
         """The records between two moments (routing.moments), as Spark's Kafka source gives them.
@@ -49,8 +53,9 @@ class Replay:
         first, last = Moment.parse(start), Moment.parse(end)
         if self.archive is not None:
             return read_archive(self.spark, self.archive, first, last)
-        log = RouteLog(self.kafka, self.topics.publishes)
-        return read_range(self.spark, self.kafka, self.topics, first.resolve(log), last.resolve(log))
+        kafka = self._connect(self.topics.publishes)
+        log = RouteLog(kafka, self.topics.publishes)
+        return read_range(self.spark, kafka, self.topics, first.resolve(log), last.resolve(log))
 
     def table(
         self, as_of: str = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
@@ -67,7 +72,8 @@ class Replay:
             MomentError: The moment is none.
             ChangeError: A change is none.
         """
-        return choose_table(self.spark, self.kafka, self.topics, as_of, assume(add, remove), is_part_enough)
+        kafka = self._connect(self.topics.subscriptions)
+        return choose_table(self.spark, kafka, self.topics, as_of, assume(add, remove), is_part_enough)
 
     def route(
         self, records: DataFrame, table: ChosenTable, into: KafkaTopics, in_band: bool = True
@@ -87,6 +93,13 @@ class Replay:
         """Who would get each message, and why (routing.transforms.explained.explain_clients)."""
         targets = explain_targets(replayed(records, table.assumed, in_band), table.routes, table.shapes)
         return explain_clients(targets, table.subscriptions)
+
+    def _connect(self, topic: str) -> KafkaConnection:
+        kafka = self.kafka
+        if isinstance(kafka, str) or self.kafka_config:
+            kafka = KafkaConnection.load(str(kafka), self.kafka_config)
+        check_access(kafka, read=[topic])
+        return kafka
 
 
 def replayed(records: DataFrame, assumed: frozenset[str], in_band: bool) -> DataFrame:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -55,7 +55,7 @@ class ReplayRequest:
 
     def written(self) -> dict[str, Any]:
         """As it is written down; whoever goes on with it must want the same."""
-        return asdict(self) | {"kafka": None, "assumptions": self.assumptions.encode()}
+        return vars(self) | {"kafka": None, "assumptions": self.assumptions.encode()}
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from pyspark.sql import DataFrame, SparkSession
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
 from kafkaio import Kafka
+from routing.connection_options import connection_options
 from routing.moments import LATEST, Moment, encode_offsets
 from routing.routes.assumptions import Assumptions
 from routing.routes.datasource import MqttRoutes
@@ -60,7 +61,7 @@ def choose_table(
     version = moment.resolve(RouteLog(kafka, topics.subscriptions))
     reader = (
         spark.read.format(MqttRoutes.name())
-        .option("kafka", kafka)
+        .options(**connection_options(kafka))
         .option("topic_prefix", topics.prefix)
         .option("as_of", encode_offsets(version))
         .option("assume", assumptions.encode())

@@ -10,7 +10,7 @@ DataFrame is live, as of the start of the batch that reads it.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,6 +21,7 @@ from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from contracts.route_table import ROUTES_TABLE_DDL
 from kafkaio import Kafka
+from routing.connection_options import load_connection
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.assumptions import Assumptions
 
@@ -41,7 +42,8 @@ class MqttRoutes(DataSource):
     """The subscription table: as it is or was, as subscriptions, and as a stream of changes.
 
     Options:
-        kafka: Bootstrap servers; needed.
+        kafka: Bootstrap servers; by default those in `kafka_config`.
+        kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         topic_prefix: Of the Kafka topics, by default `tbmq`.
         view: `routes` (contracts.route_table), `subscriptions` or `changes` (contracts.message_table).
         snapshot_dir: Where this host keeps its snapshots, by default in the system's directory for temporary files.
@@ -68,11 +70,11 @@ class MqttRoutes(DataSource):
 
         if self._view == "changes":
             return ChangesReader(
-                self._bootstrap, self._topics, schema, self._moment("start"), self._moment("end")
+                self._connect(), self._topics, schema, self._moment("start"), self._moment("end")
             )
         if self._view == "subscriptions" or self.options.keys() & {"as_of", "assume"}:
             return PastReader(
-                self._bootstrap,
+                self._connect(),
                 self._topics,
                 schema if self._view == "subscriptions" else None,
                 self._moment("as_of"),
@@ -80,7 +82,7 @@ class MqttRoutes(DataSource):
                 is_part_enough=self.options.get("incomplete") == "allow",
             )
         return MqttRoutesReader(
-            self._bootstrap,
+            self._connect(),
             self._topics,
             Path(self.options.get("snapshot_dir") or default_snapshot_dir()),
             None if (shapes := self.options.get("shapes")) is None else shapes.split(SHAPES_SEPARATOR),
@@ -96,7 +98,7 @@ class MqttRoutes(DataSource):
 
         if self._view != "changes":
             raise ValueError('only changes are a stream: add .option("view", "changes")')
-        return ChangesStreamReader(self._bootstrap, self._topics, schema, self._moment("start"))
+        return ChangesStreamReader(self._connect(), self._topics, schema, self._moment("start"))
 
     @property
     def _view(self) -> str:
@@ -105,9 +107,8 @@ class MqttRoutes(DataSource):
             raise ValueError(f"mqtt_routes has no view {view!r}: choose from {', '.join(VIEWS)}")
         return view
 
-    @property
-    def _bootstrap(self) -> str:
-        return required_option(self.options, self.name())
+    def _connect(self) -> Kafka:
+        return load_connection(self.options, self.name(), self._topics.subscriptions)
 
     @property
     def _topics(self) -> KafkaTopics:
@@ -141,18 +142,6 @@ class MqttRoutesReader(DataSourceReader):
 
         reading = RoutePartition(self._bootstrap, self._topics, int(partition.value), self._directory)
         return reading.batches(self._shapes)
-
-
-def required_option(options: Mapping[str, str], source: str) -> str:
-    """The option `kafka`, which has no default.
-
-    Raises:
-        ValueError: It is missing.
-    """
-    value = options.get("kafka")
-    if not value:
-        raise ValueError(f"{source} needs the option 'kafka': the address of Kafka, HOST:PORT")
-    return value
 
 
 def default_snapshot_dir() -> Path:

@@ -20,7 +20,7 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KEY, PROBE_KIND
 from kafkaio import Kafka
-from routing.errors import RouteTableError
+from routing.errors import LogTruncatedError
 from routing.routes import snapshot as snapshots
 from routing.routes.changes import read_changes
 from routing.routes.kafka import RouteLog
@@ -118,10 +118,10 @@ class RoutePartition:
         read_to = max(_read_to.get(source, 0), known.offset if known else 0)
         try:
             return self._log_of_routes().bounds(self.partition, read_to)
-        except RouteTableError as error:
+        except LogTruncatedError as error:
             if known is None:
                 raise
-            raise RouteTableError(
+            raise LogTruncatedError(
                 f"{error}; if Kafka has lost the end of that log for good, remove {source.path(self.directory)}"
             ) from None
 

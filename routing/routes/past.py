@@ -136,7 +136,7 @@ class PastPartition:
         return Evidence(records, has_gap or following != self.end, has_pair)
 
     def _is_within_lag(self, end: int) -> bool:
-        lag_ms = int(self._log.setting(LAG_SETTING))
+        lag_ms = int(self._log.setting(LAG_SETTING) or 0)
         if lag_ms <= 0:
             return False
         later = next(iter(self._log.records(self.partition, self.end, end)), None)

@@ -49,3 +49,20 @@ def test_a_checkpoint_file_is_found(text: str) -> None:
 
 def test_a_failure_without_words_has_a_summary() -> None:
     assert Failure("").summary == "no reason given"
+
+
+@pytest.mark.parametrize("indent", ["", "  "])
+def test_the_exception_of_a_python_worker_is_the_summary(indent):
+    cause = f"the log at /{'x' * 400} is short: remove it"
+    traceback = [
+        '  File "worker.py", line 1, in main',
+        "    read()",
+        f"routing.errors.RouteTableError: {cause}",
+    ]
+    lines = [
+        "Job aborted",
+        "Caused by: org.apache.spark.api.python.PythonException: Traceback (most recent call last):",
+        *(indent + line for line in traceback),
+        "\tat org.apache.spark.Task.run(Task.scala:1)",
+    ]
+    assert Failure("\n".join(lines)).summary == cause

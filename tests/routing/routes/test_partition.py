@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import time
 from collections.abc import Callable
@@ -11,7 +10,7 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Producer
 
 from contracts.kafka_topics import subscription_partition
 from contracts.probe_record import PROBE_KEY
@@ -119,17 +118,17 @@ def test_a_snapshot_that_cannot_be_used_is_rebuilt(
 class ForgetfulClient:
     """A Kafka client that is told, so many times, that a log is shorter than it is."""
 
-    def __init__(self, client: Consumer, end: int, lies: int) -> None:
+    def __init__(self, client: Any, end: int, lies: int) -> None:
         self._client, self._end, self.lies = client, end, lies
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._client, name)
 
-    def get_watermark_offsets(self, *arguments: Any) -> tuple[int, int]:
+    def end(self, *arguments):
         if self.lies <= 0:
-            return self._client.get_watermark_offsets(*arguments)
+            return self._client.end(*arguments)
         self.lies -= 1
-        return 0, self._end
+        return self._end
 
 
 @pytest.mark.parametrize("end", [0, 2])
@@ -146,9 +145,8 @@ def test_a_table_does_not_shrink_because_kafka_says_that_its_log_is_shorter(
         monkeypatch.setattr(partition, "_read_to", {})
     else:
         snapshot_file(table).unlink()
-    forgetful = ForgetfulClient(route_kafka._consumer(broker.bootstrap), end, lies=3)
-    # It is asked for as one that is kept, which is forgotten when it has failed.
-    monkeypatch.setattr(route_kafka, "_consumer", functools.cache(lambda _: forgetful))
+    forgetful = ForgetfulClient(route_kafka._offsets(broker.bootstrap), end, lies=3)
+    monkeypatch.setattr(route_kafka, "_offsets", lambda _: forgetful)
     assert rows(table) == before
     assert forgetful.lies == 0
     monkeypatch.setattr(route_kafka, "SECONDS_TO_ANSWER", 0.2)

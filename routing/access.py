@@ -1,0 +1,19 @@
+"""What the router needs from Kafka before it can start a query."""
+
+from __future__ import annotations
+
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
+from kafkaio.preflight import check_access
+
+
+def check_router_access(kafka: Kafka, topics: KafkaTopics) -> None:
+    """Check the credentials and ACLs; an unreachable Kafka is not an error.
+
+    The router also writes its input and reads its output, for markers (passage.py).
+
+    Raises:
+        KafkaAccessError: Kafka rejects the client.
+    """
+    both = [topics.publishes, topics.persisted, topics.shares]
+    check_access(kafka, read=[*both, topics.subscriptions], write=[*both, topics.states])

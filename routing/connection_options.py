@@ -1,0 +1,47 @@
+"""The options `kafka` and `kafka_config` of the Python data sources.
+
+Options appear in plans, so they hold only the path of the client properties. Spark creates a reader on the driver's
+host and pickles it, with the loaded connection, to the executors, which therefore need no file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from kafkaio import Kafka, KafkaConnection
+from kafkaio.connection import resolve
+from kafkaio.errors import KafkaConfigError
+from kafkaio.preflight import check_access
+
+
+def connection_options(kafka: Kafka) -> dict[str, str]:
+    """The options that make a data source use this connection.
+
+    Raises:
+        KafkaConfigError: It has credentials that did not come from a file.
+    """
+    connection = resolve(kafka)
+    if connection.config_file is not None:
+        return {"kafka": connection.bootstrap, "kafka_config": str(connection.config_file)}
+    if connection.tls or connection.login:
+        raise KafkaConfigError(
+            "The data sources take TLS and SASL settings from a file only: pass kafka_config."
+        )
+    return {"kafka": connection.bootstrap}
+
+
+def load_connection(options: Mapping[str, str], source: str, topic: str) -> KafkaConnection:
+    """The connection that a data source's options name, checked for read access to `topic`.
+
+    Raises:
+        ValueError: Neither option is set.
+        KafkaIOError: The file cannot be used, or Kafka rejects the client.
+    """
+    bootstrap, config_file = options.get("kafka"), options.get("kafka_config")
+    if not bootstrap and not config_file:
+        raise ValueError(
+            f"{source} needs the option 'kafka' (HOST:PORT) or 'kafka_config' (client properties)"
+        )
+    connection = KafkaConnection.load(bootstrap, config_file)
+    check_access(connection, read=[topic])
+    return connection
