@@ -19,6 +19,7 @@ from admin.cli import (
     notebooks,
     share,
     status,
+    submit,
     topics,
     trace,
     unauthorized,
@@ -26,7 +27,8 @@ from admin.cli import (
     users,
 )
 from admin.cli.console import out, tell
-from admin.errors import AdminError
+from admin.errors import AdminError, UsageError
+from kafkaio.errors import KafkaConfigError, KafkaIOError
 
 app = typer.Typer(
     name="sluicemq",
@@ -41,6 +43,7 @@ app.command("up")(up.up)
 app.command("notebooks")(notebooks.notebooks)
 app.command("demo")(demo.demo)
 app.command("gateway")(gateway.gateway)
+app.command("submit", context_settings=submit.CONTEXT_SETTINGS, add_help_option=False)(submit.submit)
 app.command("admin")(administration.administration)
 app.command("status")(status.status)
 app.command("messages")(messages.messages)
@@ -77,3 +80,6 @@ def main() -> None:
     except AdminError as error:
         tell(f"sluicemq: {error}")
         sys.exit(error.exit_status)
+    except KafkaIOError as error:
+        tell(f"sluicemq: {error}")
+        sys.exit(UsageError.exit_status if isinstance(error, KafkaConfigError) else AdminError.exit_status)

@@ -37,8 +37,10 @@ def notebooks(
     if find_spec("jupyterlab") is None or find_spec("jupytext") is None:
         raise AdminError("Jupyter is not installed: pip install 'sluicemq[notebooks]'.")
     if not folder.is_dir():
-        raise UsageError(f"There are no notebooks in {folder}: name their folder with --folder.")
-    command = [sys.executable, "-m", "jupyterlab", f"--port={port}", f"--notebook-dir={folder}"]
+        raise UsageError(
+            f"There are no notebooks in {folder}: pass the `notebooks` folder of a clone as --folder."
+        )
+    command = [sys.executable, "-P", "-m", "jupyterlab", f"--port={port}", f"--notebook-dir={folder}"]
     command += [] if browser else ["--no-browser"]
     # Jupyter asks twice when it is interrupted; here its end is the stack's too.
     command += ["--ServerApp.answer_yes=True", "--ServerApp.ip=127.0.0.1"]

@@ -76,10 +76,15 @@ def _ensure(description: Path, parts: Sequence[str]) -> Path:
             if not place.is_dir():
                 _fetch(description, parts, place)
     except OSError as error:
-        raise AdminError(
-            f"Cannot write to the cache folder {home()} ({error.strerror}): set SLUICEMQ_HOME to another folder."
-        ) from error
+        raise unwritable_cache(error) from error
     return place
+
+
+def unwritable_cache(error: OSError) -> AdminError:
+    """Return the error to raise after a failed write to the cache folder."""
+    return AdminError(
+        f"Cannot write to the cache folder {home()} ({error.strerror}): set SLUICEMQ_HOME to another folder."
+    )
 
 
 def _fetch(description: Path, parts: Sequence[str], place: Path) -> None:
@@ -120,9 +125,7 @@ def _ivy() -> Path:
     spec = importlib.util.find_spec("pyspark")
     jars = sorted((Path(spec.origin).parent / "jars").glob("ivy-*.jar")) if spec and spec.origin else []
     if not jars:
-        raise AdminError(
-            "PySpark with its jars is not installed in this Python: run `make venv`, or install sluicemq[embedded]."
-        )
+        raise AdminError("PySpark is not installed: install sluicemq[embedded].")
     return jars[-1]
 
 

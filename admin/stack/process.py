@@ -12,6 +12,9 @@ from typing import BinaryIO
 
 from admin.stack.reaper import Reaper
 
+SAFE_IMPORTS = {"PYTHONSAFEPATH": "1"}
+"""Keeps the working directory and a script's own folder off `sys.path`, where a user's admin.py would be imported in
+place of our package. Unlike `python -P` it is inherited, so it reaches the Python processes that Spark starts."""
 MAX_LOG_BYTES = 16 << 20
 """A log file that has grown to this is renamed to `.1`, so a part that complains for ever fills no disk."""
 
@@ -43,7 +46,7 @@ class ChildProcess:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            env={**os.environ, **(environment or {})},
+            env={**os.environ, **SAFE_IMPORTS, **(environment or {})},
             process_group=0,
         )
         reaper.watch(self.pid)

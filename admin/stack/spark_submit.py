@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import importlib.util
 import os
+import site
 import sys
+import sysconfig
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -12,6 +14,7 @@ from admin.errors import AdminError
 from admin.stack.class_archives import use_archive
 from admin.stack.jars import connector_jars
 from admin.stack.java import find_java
+from admin.stack.process import SAFE_IMPORTS
 from admin.stack.spark_home import spark_home
 
 ARCHIVE = "router"
@@ -46,11 +49,11 @@ def submit_command(
         "spark.ui.enabled": "false",
         **settings,
     }
-    spark = spark_home(_package("pyspark"))
+    spark = installed_spark_home()
     command = [str(spark / "bin" / "spark-submit"), "--properties-file", str(spark_defaults())]
     for name, value in embedded.items():
         command += ["--conf", f"{name}={value}"]
-    return [*command, str(_package(package) / job)]
+    return [*command, str(package_folder(package) / job)]
 
 
 def submit_environment() -> dict[str, str]:
@@ -61,13 +64,14 @@ def submit_environment() -> dict[str, str]:
 
 def spark_class(name: str) -> list[str]:
     """Return the command that runs one of Spark's own programs, by its class."""
-    return [str(spark_home(_package("pyspark")) / "bin" / "spark-class"), name]
+    return [str(installed_spark_home() / "bin" / "spark-class"), name]
 
 
-def spark_environment() -> dict[str, str]:
-    """Return the variables that every program of Spark needs here."""
+def spark_environment(home: Path | None = None) -> dict[str, str]:
+    """Return the variables for running Spark on this machine, by default the Spark that came with PySpark."""
     return {
-        "SPARK_HOME": str(spark_home(_package("pyspark"))),
+        **SAFE_IMPORTS,
+        "SPARK_HOME": str(home or installed_spark_home()),
         "JAVA_HOME": str(Path(find_java()).resolve().parent.parent),
         "PYSPARK_PYTHON": sys.executable,
         "PYSPARK_DRIVER_PYTHON": sys.executable,
@@ -78,29 +82,52 @@ def spark_environment() -> dict[str, str]:
 
 def class_path() -> list[Path]:
     """The jars that a job's JVM loads its classes from."""
-    return [*connector_jars(), *sorted((spark_home(_package("pyspark")) / "jars").glob("*.jar"))]
+    return [*connector_jars(), *sorted((installed_spark_home() / "jars").glob("*.jar"))]
 
 
 def spark_defaults() -> Path:
     """Return the path of spark-defaults.conf: beside the packages in a clone, else where the wheel put it.
 
     Raises:
-        AdminError: It is in neither place.
+        AdminError: It is missing.
     """
-    places = [Path(__file__).parents[2], Path(sys.prefix) / "share" / "sluicemq"]
+    source = Path(__file__).parents[2]
+    # Where pip puts data files: with --target, by default, and with --user.
+    prefixes = (str(source), sysconfig.get_path("data"), site.getuserbase())
+    places = [source, *(Path(prefix, "share", "sluicemq") for prefix in prefixes)]
     for place in places:
         if (place / "spark-defaults.conf").is_file():
             return place / "spark-defaults.conf"
-    raise AdminError(
-        f"There is no spark-defaults.conf in {places[0]} or {places[1]}: install SluiceMQ again."
-    )
+    raise AdminError(f"There is no spark-defaults.conf in {', '.join(map(str, places))}: reinstall SluiceMQ.")
 
 
-def _package(name: str) -> Path:
-    # find_spec does not import the package: neither Spark nor the job belongs in this process.
+def require_spark() -> None:
+    """Check that the `spark` extra is installed. Without pandas a sink would start and then fail every batch.
+
+    Raises:
+        AdminError: One of its packages is missing.
+    """
+    for name in ("pyspark", "pyarrow", "pandas"):
+        package_folder(name)
+
+
+def installed_spark_home() -> Path:
+    """Return a SPARK_HOME for the installed PySpark.
+
+    Raises:
+        AdminError: The `spark` extra is missing, or the cache folder is not writable.
+    """
+    require_spark()
+    return spark_home(package_folder("pyspark"))
+
+
+def package_folder(name: str) -> Path:
+    """Return where a package that Spark jobs need is installed, without importing it.
+
+    Raises:
+        AdminError: It is not installed.
+    """
     spec = importlib.util.find_spec(name)
     if spec is None or spec.origin is None:
-        raise AdminError(
-            f"The package {name} is not installed in this Python: run `make venv`, or install sluicemq[embedded]."
-        )
+        raise AdminError(f"Spark jobs need {name}, which is not installed: install sluicemq[spark].")
     return Path(spec.origin).parent

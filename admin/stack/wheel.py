@@ -11,6 +11,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import zipfile
+from importlib.metadata import distribution
 from pathlib import Path
 
 from admin.errors import AdminError
@@ -24,22 +26,24 @@ DESCRIPTION = ("setup.cfg", "pyproject.toml", "README.md", "spark-defaults.conf"
 def build_wheel(place: Path) -> Path:
     """Build the wheel of this clone, without the network, and return its path.
 
+    An installed package has no build files, so its modules are packed as they are, for `--py-files` only.
+
     Args:
         place: Folder for it; wheels that it has already are removed.
 
     Raises:
-        AdminError: There is no clone to build from, or the build failed.
+        AdminError: The build failed.
     """
-    if not (SOURCE / "pyproject.toml").is_file():
-        raise AdminError(f"A Spark cluster is sent SluiceMQ from a clone, and {SOURCE} is none: use one.")
     place.mkdir(parents=True, exist_ok=True)
     for old in place.glob("*.whl"):
         old.unlink()
+    if not all((SOURCE / name).is_file() for name in DESCRIPTION):
+        return _pack_installed(place)
     with tempfile.TemporaryDirectory() as temporary:
         # A copy: a build leaves files beside its sources, and would pack what an earlier one has left there.
         source = Path(temporary) / "source"
         copy_sources(source)
-        command = [sys.executable, "-m", "pip", "wheel", "--quiet", "--disable-pip-version-check"]
+        command = [sys.executable, "-P", "-m", "pip", "wheel", "--quiet", "--disable-pip-version-check"]
         command += ["--no-index", "--no-deps", "--no-build-isolation", "--wheel-dir", str(place), str(source)]
         done = subprocess.run(command, capture_output=True, text=True)
     built = sorted(place.glob("*.whl"))
@@ -47,6 +51,16 @@ def build_wheel(place: Path) -> Path:
         said = " ".join((done.stdout + done.stderr).split())[-300:]
         raise AdminError(f"The wheel could not be built ({said}): pip install 'sluicemq[cluster]'.")
     return built[0]
+
+
+def _pack_installed(place: Path) -> Path:
+    installed = distribution("sluicemq")
+    wheel = place / f"sluicemq-{installed.version}-py3-none-any.whl"
+    with zipfile.ZipFile(wheel, "w", strict_timestamps=False) as packed:
+        for file in installed.files or ():
+            if ".." not in file.parts and file.suffix != ".pyc":
+                packed.write(file.locate(), file)
+    return wheel
 
 
 def copy_sources(target: Path) -> None:

@@ -84,4 +84,4 @@ def test_nothing_is_imported_that_is_not_asked_for() -> None:
                 if not {canonicalize_name(owner) for owner in owners.get(name, [])} & asked:
                     unasked[name] = str(file.relative_to(ROOT))
     # The demo says in one sentence which extra is missing; py4j is a part of Spark, whose version is fixed.
-    assert unasked.keys() <= {"vega_datasets", "pandas", "py4j"}, unasked
+    assert unasked.keys() <= {"vega_datasets", "py4j"}, unasked

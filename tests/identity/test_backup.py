@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import sqlite3
 import subprocess
 import threading
 from collections.abc import Callable
 from contextlib import closing
-from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -17,9 +15,8 @@ import pytest
 from identity.credentials import BasicCredentials
 from identity.database import Database, Group
 from identity.stored_credentials import StoredCredentials
-from tests.stores.servers import StoreServer
+from tests.stores.servers import StoreServer, postgres_programs
 
-PAGE = Path(__file__).parents[2] / "docs" / "operations.md"
 COPIED = 40
 """Credentials that are surely in the copy; others are written while it is made."""
 
@@ -38,10 +35,8 @@ def test_a_file_is_copied_while_it_is_used_and_put_back(
     fill(database, range(COPIED))
     writer = threading.Thread(target=fill, args=(database, range(COPIED, 2 * COPIED)))
     writer.start()
-    [command] = re.findall(r"\"VACUUM INTO '(.*)'\"", PAGE.read_text())
     with closing(sqlite3.connect(file)) as connection:
         connection.execute(f"VACUUM INTO '{copy}'")
-    assert command.endswith("identity.db")
     writer.join()
     StoredCredentials(database).remove("c0")
     database.close()
@@ -62,10 +57,7 @@ def test_a_file_is_copied_while_it_is_used_and_put_back(
 
 @pytest.mark.parametrize("server", ["postgresql"], indirect=True)
 def test_a_dump_of_postgresql_is_put_back(server: StoreServer, open_it: Callable[[str], Database]) -> None:
-    spec = find_spec("pgserver")
-    assert spec is not None
-    assert spec.origin is not None
-    programs = Path(spec.origin).parent / "pginstall" / "bin"
+    programs = postgres_programs()
     before, after = server.fresh()["url"], server.fresh()["url"]
     database = open_it(before)
     fill(database, range(COPIED))

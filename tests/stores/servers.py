@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import itertools
+import os
 import shutil
 import socket
 import subprocess
 import tempfile
 import time
-import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -112,25 +112,43 @@ class PostgresServer:
     def __init__(self, folder: Path) -> None:
         """A server whose files are in `folder`, which its own user must be able to reach."""
         self._folder = folder
-        self._server: Any = None
+        self._user = "nobody" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root.
 
     def fresh(self) -> dict[str, Any]:
         """A database of its own."""
         name = f"test{next(_numbers)}"
-        self._server.psql(f"CREATE DATABASE {name}")
+        self._run("createdb", "--host", self._folder, "--username=postgres", name)
         return {"url": f"postgresql://postgres:{PASSWORD}@/{name}?host={self._folder}"}
 
     def start(self) -> None:
         """Run it until it answers."""
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # where the package keeps its locks is no matter here
-            pgserver = pytest.importorskip("pgserver")
-            self._server = pgserver.get_server(self._folder, cleanup_mode="stop")
+        if not (self._folder / "PG_VERSION").exists():
+            if self._user:
+                shutil.chown(self._folder, self._user)
+            self._run("initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync")
+        self._run("pg_ctl", "start", "--log=server.log", f"--options=-F -h '' -k {self._folder}")
 
     def stop(self) -> None:
         """End it."""
-        if self._server is not None:
-            self._server.cleanup()
+        if (self._folder / "postmaster.pid").exists():
+            self._run("pg_ctl", "stop")
+
+    def _run(self, program, *arguments):
+        subprocess.run(
+            [postgres_programs() / program, *arguments],
+            env={"PGDATA": str(self._folder), "LC_ALL": "C"},
+            cwd=self._folder,
+            user=self._user,
+            check=True,
+        )
+
+
+def postgres_programs():
+    """The folder of PostgreSQL's programs, from PATH or Debian's location. Skips the test if there is none."""
+    initdb = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+    if initdb is None:
+        pytest.skip("PostgreSQL is not installed (Debian: apt-get install postgresql)")
+    return Path(initdb).resolve().parent
 
 
 @contextmanager

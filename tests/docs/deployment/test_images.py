@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import re
 import subprocess
-import sys
 import sysconfig
-from importlib.metadata import packages_distributions, requires
 from pathlib import Path
 
 import pytest
-from packaging.requirements import Requirement
-from packaging.utils import canonicalize_name
 
 from admin.stack import wheel
 from telemetry.settings import LISTEN_VARIABLE
@@ -100,75 +96,3 @@ def test_the_administration_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     needed = own | {"SLUICEMQ_DATABASE": "sqlite:////tmp/identity.db"}
     check_command([*image.entrypoint, *image.command], needed, monkeypatch)
     assert image.ports == [admin_port(), METRICS_PORT]
-
-
-_IMPORTS = """
-import importlib, sys
-from importlib.machinery import BuiltinImporter, FrozenImporter, PathFinder
-absent = set(sys.argv[1].split(","))
-
-class Installed(PathFinder):
-    @classmethod
-    def find_spec(cls, name, path=None, target=None):
-        return None if name.partition(".")[0] in absent else super().find_spec(name, path, target)
-
-sys.meta_path[:] = [BuiltinImporter, FrozenImporter, Installed]
-for name in sys.argv[2:]:
-    importlib.import_module(name)
-"""
-
-
-@pytest.mark.parametrize(
-    ("name", "modules"),
-    [
-        ("gateway", ["edge.gateway.server", "edge.gateway.access.access", "stores.redis", "stores.sql"]),
-        (
-            "admin",
-            [
-                "admin.api.app",
-                "admin.console.mount",
-                "admin.cluster.cluster",
-                "admin.clients.administered",
-                "uvicorn",
-            ],
-        ),
-    ],
-)
-def test_what_it_runs_needs_no_more_than_it_installs(name: str, modules: list[str]) -> None:
-    """As if nothing else were installed: neither Spark nor what only tests need."""
-    installed = _installed(EXTRAS[name])
-    owners = packages_distributions()
-    absent = {
-        top for top, found in owners.items()
-        if not installed & {canonicalize_name(owner) for owner in found} and top not in wheel.packages()
-    }  # fmt: skip
-    assert "pyspark" in absent
-    subprocess.run(
-        [sys.executable, "-c", _IMPORTS, ",".join(sorted(absent)), "admin.cli.main", *modules],
-        check=True, cwd=ROOT,
-    )  # fmt: skip
-
-
-def _installed(extras: set[str]) -> set[str]:
-    """The names of all that comes with the package and these extras."""
-    settings = wheel.settings()
-    texts = [
-        settings["options"]["install_requires"],
-        *(settings["options.extras_require"][extra] for extra in extras),
-    ]
-    lines = [line.strip() for text in texts for line in text.splitlines()]
-    waiting = [Requirement(line) for line in lines if line and not line.startswith("#")]
-    found: set[str] = set()
-    seen: set[str] = set()
-    while waiting:
-        one = waiting.pop()
-        if str(one) in seen:
-            continue
-        seen.add(str(one))
-        found.add(canonicalize_name(one.name))
-        for text in requires(one.name) or []:
-            needed = Requirement(text)
-            wanted = [{"extra": extra} for extra in one.extras] or [{"extra": ""}]
-            if needed.marker is None or any(needed.marker.evaluate(each) for each in wanted):
-                waiting.append(needed)
-    return found

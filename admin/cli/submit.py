@@ -1,0 +1,52 @@
+"""`sluicemq submit`: run one of the Spark jobs, or print its spark-submit line."""
+
+from __future__ import annotations
+
+import os
+from typing import Annotated
+
+import typer
+
+from admin.errors import AdminError, UsageError
+from admin.stack.spark_submit import require_spark
+from admin.stack.submission import Job, build_submission, job_help
+
+CONTEXT_SETTINGS = {"allow_extra_args": True, "ignore_unknown_options": True}
+
+
+def submit(
+    context: typer.Context,
+    job: Annotated[Job | None, typer.Argument(help="The job to run.", show_default=False)] = None,
+    print_only: Annotated[
+        bool, typer.Option("--print", help="Print the command instead of running it.")
+    ] = False,
+    show_help: Annotated[
+        bool, typer.Option("--help", help="Show this message, or after a job's name that job's options.")
+    ] = False,
+) -> None:
+    """Run a Spark job with spark-submit, on this machine or on a cluster.
+
+    `router` routes messages, `sink` fills the session store, `archive`, `messages` and `statistics` keep histories,
+    `sinks` runs several sinks in one JVM, and `replay` routes past messages again.
+
+    After the job's name come its options (`--kafka`, `--kafka-config`, …) and those of spark-submit (`--master`,
+    `--conf`, …), in any order:
+
+    `sluicemq submit router --kafka-config client.properties --checkpoint router --master spark://master:7077`
+    """
+    if job is None:
+        if not show_help:
+            raise UsageError(f"No job was named: choose one of {', '.join(Job)}.")
+        typer.echo(context.get_help())
+        return
+    require_spark()
+    submission = job_help(job) if show_help else build_submission(job, context.args)
+    if print_only:
+        typer.echo(submission.shell_line())
+        return
+    program = submission.command[0]
+    try:
+        # Replace this process, so that signals reach Spark and the exit status is the job's.
+        os.execve(program, [*submission.command], {**os.environ, **submission.environment})  # noqa: S606 # nosec B606
+    except OSError as error:
+        raise AdminError(f"Cannot run {program} ({error.strerror}): check the Spark installation.") from error

@@ -1,0 +1,158 @@
+"""Build the spark-submit command for a job of the installed package, on any Spark master."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from importlib.metadata import version
+from pathlib import Path
+
+from admin.errors import UsageError
+from admin.stack.jars import connector_jars, delta_jars
+from admin.stack.spark_submit import installed_spark_home, package_folder, spark_defaults, spark_environment
+from admin.stack.submit_arguments import SubmitArguments, split_arguments
+from contracts.archive import ArchiveFormat
+
+
+class Job(StrEnum):
+    """A Spark job that can be submitted."""
+
+    ROUTER = "router"
+    SINK = "sink"
+    ARCHIVE = "archive"
+    MESSAGES = "messages"
+    STATISTICS = "statistics"
+    SINKS = "sinks"
+    REPLAY = "replay"
+
+    @property
+    def file(self) -> Path:
+        """The job's installed Python file."""
+        package, _, name = _FILES[self].partition("/")
+        return package_folder(package) / name
+
+    @property
+    def slots(self) -> int:
+        """Default task slots. The router needs two per partition plus four, so 16 cover six partitions."""
+        return 16 if self is Job.ROUTER else 4
+
+
+_FILES = {
+    Job.ROUTER: "routing/job.py",
+    Job.SINK: "sinks/job.py",
+    Job.ARCHIVE: "sinks/archive/job.py",
+    Job.MESSAGES: "sinks/messages/job.py",
+    Job.STATISTICS: "sinks/historical/job.py",
+    Job.SINKS: "sinks/several.py",
+    Job.REPLAY: "routing/replay/__main__.py",
+}
+_JOBS_IN_IMAGE = "local:///opt/sluicemq/jobs"
+"""Where the image built from docs/deploy/images/spark.Dockerfile has the jobs."""
+
+
+@dataclass(frozen=True)
+class Submission:
+    """A command, and the variables to add to its environment."""
+
+    command: Sequence[str]
+    environment: Mapping[str, str]
+
+    def shell_line(self) -> str:
+        """Return both as one line for a POSIX shell."""
+        variables = (f"{name}={shlex.quote(value)}" for name, value in self.environment.items())
+        return " ".join([*variables, shlex.join(self.command)])
+
+
+def build_submission(job: Job, words: Sequence[str]) -> Submission:
+    """Return how to submit a job, downloading the jars it needs on first use.
+
+    Args:
+        job: The job.
+        words: Options of spark-submit and of the job, in any order. They override the defaults chosen here.
+
+    Raises:
+        UsageError: An option or SPARK_HOME is invalid.
+        AdminError: Java or the `spark` extra is missing, or the download failed.
+    """
+    given = split_arguments(words)
+    master = given.setting("spark.master") or f"local[{job.slots}]"
+    remote_driver = given.setting("spark.submit.deployMode") == "cluster"
+    in_image = remote_driver and master.startswith("k8s://")
+    home = _spark_home()
+
+    # The connector comes from the cache or from SPARK_HOME, so a start resolves nothing over the network.
+    defaults = {"spark.master": master, "spark.jars.packages": ""}
+    if master.startswith("spark://"):
+        # Otherwise the first application takes every slot of a standalone cluster.
+        defaults["spark.cores.max"] = str(job.slots)
+    if remote_driver:
+        driver_environment = "spark.kubernetes.driverEnv" if in_image else "spark.yarn.appMasterEnv"
+        defaults[f"{driver_environment}.PYTHONSAFEPATH"] = "1"
+    settings = {name: given.setting(name) or value for name, value in defaults.items()} | given.settings
+
+    jars = [] if in_image else _missing_jars(home, given)
+    if jars and not remote_driver:
+        settings |= _extended(given, "spark.driver.extraClassPath", jars, os.pathsep)
+    if jars and not _is_local(master):
+        settings |= _extended(given, "spark.jars", jars, ",")
+
+    command = [str(home / "bin" / "spark-submit"), "--properties-file", str(spark_defaults())]
+    for name, value in settings.items():
+        command += ["--conf", f"{name}={value}"]
+    file = f"{_JOBS_IN_IMAGE}/{job}.py" if in_image else str(job.file)
+    return Submission(
+        [*command, *given.spark_options, file, *given.job_options],
+        _environment(home, master, remote_driver=remote_driver),
+    )
+
+
+def job_help(job: Job) -> Submission:
+    """Return the command that prints a job's own options. It starts no JVM."""
+    return Submission([sys.executable, "-P", str(job.file), "--help"], {})
+
+
+def _is_local(master: str) -> bool:
+    return master.partition("[")[0] == "local"
+
+
+def _spark_home() -> Path:
+    """SPARK_HOME if it is set, otherwise the Spark that came with PySpark."""
+    if not (named := os.environ.get("SPARK_HOME")):
+        return installed_spark_home()
+    home, needed = Path(named), version("pyspark")
+    if not any(home.glob(f"jars/spark-core_*-{needed}*.jar")):
+        raise UsageError(
+            f"SPARK_HOME ({home}) does not contain Spark {needed}: point it at that version, or unset it to use the"
+            " Spark installed with SluiceMQ."
+        )
+    return home
+
+
+def _missing_jars(home: Path, given: SubmitArguments) -> list[Path]:
+    jars = [] if any(home.glob("jars/spark-sql-kafka-*.jar")) else connector_jars()
+    uses_delta = ArchiveFormat.DELTA in (given.job_option("--format"), given.job_option("--archive-format"))
+    if archive := given.job_option("--archive"):
+        # A replay has no format option: it reads what is there.
+        uses_delta |= Path(archive, "_delta_log").is_dir()
+    if uses_delta and not any(home.glob("jars/delta-spark*.jar")):
+        jars += delta_jars()
+    return jars
+
+
+def _extended(given: SubmitArguments, name: str, jars: Sequence[Path], separator: str) -> dict[str, str]:
+    return {name: separator.join(filter(None, [given.setting(name), *map(str, jars)]))}
+
+
+def _environment(home: Path, master: str, *, remote_driver: bool) -> dict[str, str]:
+    defaults = spark_environment(home)
+    if not _is_local(master):
+        del defaults["SPARK_LOCAL_IP"]
+    if remote_driver:
+        del defaults["PYSPARK_PYTHON"], defaults["PYSPARK_DRIVER_PYTHON"]
+    # The workers' Python may be elsewhere on a cluster. The driver's is always this one, which has the job.
+    overridable = {"SPARK_LOCAL_IP"} if _is_local(master) else {"PYSPARK_PYTHON"}
+    return defaults | {name: os.environ[name] for name in overridable if os.environ.get(name)}

@@ -1,0 +1,62 @@
+"""A clean virtual environment, used from a folder that holds a user's own modules."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import venv
+from contextlib import contextmanager
+
+from admin.stack.wheel import packages
+
+
+class Installation:
+    """It sees nothing of the clone or of the tests' environment. Dependencies come from pip's package index."""
+
+    def __init__(self, root):
+        self.bin = root / "venv" / "bin"
+        self.folder = root / "my project"
+        self.environment = {
+            name: value
+            for name, value in os.environ.items()
+            if not name.startswith(("PYTHON", "PYSPARK", "SPARK", "VIRTUAL_ENV"))
+        }
+        venv.create(self.bin.parent, symlinks=True)
+        self.folder.mkdir()
+        for name in (*packages(), "pyspark", "pandas"):
+            (self.folder / f"{name}.py").write_text("open(__file__ + '.imported', 'w').close()\n")
+
+    def imported_decoys(self):
+        """The user's modules that some process has imported."""
+        return [path.stem for path in self.folder.glob("*.imported")]
+
+    def install(self, *requirements):
+        pip = [sys.executable, "-m", "pip", "--python", self.bin / "python"]
+        # Compiling every module takes far longer than compiling those that get imported.
+        command = [*pip, "install", "--quiet", "--no-compile", *requirements]
+        subprocess.run(command, env=self.environment, cwd=self.bin, check=True)
+
+    def run(self, program, *arguments):
+        return subprocess.run(
+            [self.bin / program, *arguments],
+            env=self.environment,
+            cwd=self.folder,
+            capture_output=True,
+            text=True,
+        )
+
+    @contextmanager
+    def running(self, *arguments, **variables):
+        """Run `sluicemq` until the block ends."""
+        with subprocess.Popen(
+            [self.bin / "sluicemq", *arguments],
+            env=self.environment | variables,
+            cwd=self.folder,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as process:
+            try:
+                yield process
+            finally:
+                process.terminate()
