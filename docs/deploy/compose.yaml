@@ -10,7 +10,12 @@ x-build-gateway: &build-gateway
   context: ../..
   dockerfile: docs/deploy/images/gateway.Dockerfile
 
+x-kafka-config: &kafka-config
+  SLUICEMQ_KAFKA_CONFIG: /run/secrets/kafka.properties
+
 x-part: &part
+  environment: *kafka-config
+  secrets: [kafka.properties]
   restart: unless-stopped
   init: true
   read_only: true
@@ -37,7 +42,8 @@ x-gateway: &gateway
       condition: service_healthy
 
 x-gateway-settings: &gateway-settings
-  TB_KAFKA_SERVERS: kafka:9092
+  <<: *kafka-config
+  TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
   SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
   SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
   SLUICEMQ_AUTH_PROVIDERS: ${SLUICEMQ_AUTH_PROVIDERS:-}
@@ -51,9 +57,6 @@ x-job: &job
     dockerfile: docs/deploy/images/spark.Dockerfile
   # Spark's scratch space. Its native libraries are unpacked there and loaded, which the default forbids.
   tmpfs: ["/tmp:exec", "/home/spark:uid=185"]
-  # There are no executors elsewhere: a driver's own ports are for itself.
-  environment: &job-settings
-    SPARK_LOCAL_IP: 127.0.0.1
   depends_on: *after-topics
 
 services:
@@ -92,7 +95,7 @@ services:
     image: sluicemq-gateway:0.1.0
     build: *build-gateway
     restart: "no"
-    command: [topics, create, --kafka, "kafka:9092", --partitions, "4", --node, gw1, --node, gw2]
+    command: [topics, create, --kafka, "${KAFKA_SERVERS:-kafka:9092}", --partitions, "4", --node, gw1, --node, gw2]
     healthcheck:
       disable: true
     depends_on:
@@ -154,11 +157,10 @@ services:
   router:
     <<: *job
     command:
-      - spark-submit
-      - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-      - --conf=spark.jars.packages=
-      - /opt/sluicemq/jobs/router.py
-      - --kafka=kafka:9092
+      - sluicemq
+      - submit
+      - router
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
       - --checkpoint=/checkpoint/router
       - --snapshot-dir=/tmp/sluicemq-routes
     volumes: [checkpoint:/checkpoint]
@@ -166,14 +168,12 @@ services:
   sink:
     <<: *job
     command:
-      - spark-submit
-      - --master=local[4]
-      - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-      - --conf=spark.jars.packages=
-      - /opt/sluicemq/jobs/sink.py
-      - --kafka=kafka:9092
+      - sluicemq
+      - submit
+      - sink
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *job-settings
+      <<: *kafka-config
       SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
 
   admin:
@@ -183,7 +183,8 @@ services:
       context: ../..
       dockerfile: docs/deploy/images/admin.Dockerfile
     environment:
-      TB_KAFKA_SERVERS: kafka:9092
+      <<: *kafka-config
+      TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
       SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
       SLUICEMQ_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
       SLUICEMQ_MESSAGE_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
@@ -195,12 +196,10 @@ services:
     <<: *job
     profiles: [archive]
     command:
-      - spark-submit
-      - --master=local[4]
-      - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-      - --conf=spark.jars.packages=
-      - /opt/sluicemq/jobs/archive.py
-      - --kafka=kafka:9092
+      - sluicemq
+      - submit
+      - archive
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
       - --archive=/archive/messages
     volumes: [archive:/archive]
 
@@ -208,29 +207,29 @@ services:
     <<: *job
     profiles: [messages]
     command:
-      - spark-submit
-      - --master=local[4]
-      - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-      - --conf=spark.jars.packages=
-      - /opt/sluicemq/jobs/messages.py
-      - --kafka=kafka:9092
+      - sluicemq
+      - submit
+      - messages
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *job-settings
+      <<: *kafka-config
       SLUICEMQ_MESSAGE_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
 
   statistics:
     <<: *job
     profiles: [statistics]
     command:
-      - spark-submit
-      - --master=local[4]
-      - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-      - --conf=spark.jars.packages=
-      - /opt/sluicemq/jobs/statistics.py
-      - --kafka=kafka:9092
+      - sluicemq
+      - submit
+      - statistics
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
     environment:
-      <<: *job-settings
+      <<: *kafka-config
       SLUICEMQ_STATISTICS_STORE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
+
+secrets:
+  kafka.properties:
+    file: ${KAFKA_CONFIG:-./kafka.properties}
 
 volumes:
   kafka:

@@ -13,7 +13,7 @@ if [ $# -lt 3 ] || [ $# -gt 4 ] || [ "${4:-delta}" != delta ]; then
 fi
 folder=$1 wheel=$2 extras=$3 delta=${4:-}
 
-"${PYTHON:-python3}" -m venv "$folder"
+"${PYTHON:-python3}" -Im venv "$folder"
 "$folder/bin/pip" install --no-cache-dir --disable-pip-version-check "${wheel}[${extras}]"
 
 case ",$extras," in
@@ -31,6 +31,8 @@ mkdir -p "$folder/jobs"
 for job in router=routing sink=sinks archive=sinks.archive messages=sinks.messages statistics=sinks.historical; do
     ln -sfn "$(place "${job#*=}")/job.py" "$folder/jobs/${job%%=*}.py"
 done
+ln -sfn "$(place sinks)/several.py" "$folder/jobs/sinks.py"
+ln -sfn "$(place routing)/replay/__main__.py" "$folder/jobs/replay.py"
 
 fetched=${SLUICEMQ_HOME:-$folder/fetched}
 SLUICEMQ_HOME=$fetched "$folder/bin/python" -P -m admin.stack.jars ${delta:+"$delta"}

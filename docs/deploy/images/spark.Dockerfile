@@ -43,6 +43,7 @@ ENV PATH=/opt/sluicemq/bin:/opt/sluicemq/spark/bin:$PATH \
     JAVA_HOME=/opt/java \
     SPARK_HOME=/opt/sluicemq/spark \
     PYSPARK_PYTHON=/opt/sluicemq/bin/python \
+    PYTHONSAFEPATH=1 \
     PYTHONUNBUFFERED=1 \
     # Metrics and health of drivers, which tell anybody who reaches them: publish this port to operators only.
     SLUICEMQ_METRICS_LISTEN=0.0.0.0:9464

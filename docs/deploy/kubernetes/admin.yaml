@@ -84,9 +84,15 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
             - name: tmp
               mountPath: /tmp
       volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
         - name: tmp
           emptyDir: {}
 ---

@@ -18,10 +18,19 @@ spec:
         allowPrivilegeEscalation: false
         capabilities:
           drop: [ALL]
+      envFrom:
+        - configMapRef:
+            name: sluicemq
       volumeMounts:
+        - name: kafka
+          mountPath: /kafka
+          readOnly: true
         - name: checkpoint
           mountPath: /checkpoint
   volumes:
+    - name: kafka
+      secret:
+        secretName: kafka
     - name: checkpoint
       persistentVolumeClaim:
         claimName: router-checkpoint

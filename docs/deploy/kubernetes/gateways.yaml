@@ -119,10 +119,16 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
             - name: certificates
               mountPath: /certificates
               readOnly: true
       volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
         # A secret of the type kubernetes.io/tls, as cert-manager makes and renews it. What changes here, gateways take up.
         - name: certificates
           secret:

@@ -34,7 +34,7 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
-    # Kafka, Redis, PostgreSQL
+    # Kafka, Redis, PostgreSQL. A secured Kafka listener often has another port.
     - ports:
         - port: 9092
         - port: 6379

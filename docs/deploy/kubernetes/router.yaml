@@ -106,12 +106,11 @@ spec:
         - name: driver
           image: sluicemq-spark:0.1.0
           command:
-            - /opt/sluicemq/spark/bin/spark-submit
+            - sluicemq
+            - submit
+            - router
             - --master=k8s://https://kubernetes.default.svc
             - --deploy-mode=client
-            - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-            # The connector is in the image.
-            - --conf=spark.jars.packages=
             - --conf=spark.kubernetes.namespace=sluicemq
             - --conf=spark.kubernetes.container.image=sluicemq-spark:0.1.0
             # Executors belong to this pod and go with it.
@@ -128,7 +127,6 @@ spec:
             - --conf=spark.kubernetes.executor.request.cores=1
             - --conf=spark.executor.memory=1g
             - --conf=spark.executor.memoryOverhead=768m
-            - /opt/sluicemq/jobs/router.py
             - --kafka=$(TB_KAFKA_SERVERS)
             - --checkpoint=/checkpoint/router
             - --snapshot-dir=/tmp/sluicemq-routes
@@ -175,11 +173,17 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
             - name: checkpoint
               mountPath: /checkpoint
             - name: templates
               mountPath: /templates
       volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
         - name: templates
           configMap:
             name: router-templates

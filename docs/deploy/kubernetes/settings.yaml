@@ -14,6 +14,18 @@ metadata:
   namespace: sluicemq
 data:
   TB_KAFKA_SERVERS: kafka:9092
+  SLUICEMQ_KAFKA_CONFIG: /kafka/client.properties
+---
+# Mounted at /kafka. Put your cluster's client.properties here, and add the certificates that it names as further keys.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: kafka
+  namespace: sluicemq
+type: Opaque
+stringData:
+  client.properties: |
+    security.protocol=PLAINTEXT
 ---
 apiVersion: v1
 kind: Secret
@@ -66,3 +78,11 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
+      volumes:
+        - name: kafka
+          secret:
+            secretName: kafka

@@ -30,11 +30,9 @@ spec:
         - name: driver
           image: sluicemq-spark:0.1.0
           command:
-            - /opt/sluicemq/spark/bin/spark-submit
-            - --master=local[4]
-            - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-            - --conf=spark.jars.packages=
-            - /opt/sluicemq/jobs/sink.py
+            - sluicemq
+            - submit
+            - sink
             - --kafka=$(TB_KAFKA_SERVERS)
           envFrom:
             - configMapRef:
@@ -42,9 +40,6 @@ spec:
           env:
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
-            # The driver has no executors elsewhere: its own ports are for itself.
-            - name: SPARK_LOCAL_IP
-              value: 127.0.0.1
             - name: SLUICEMQ_STORE
               valueFrom:
                 secretKeyRef:
@@ -78,6 +73,14 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
+      volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -108,11 +111,9 @@ spec:
         - name: driver
           image: sluicemq-spark:0.1.0
           command:
-            - /opt/sluicemq/spark/bin/spark-submit
-            - --master=local[4]
-            - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-            - --conf=spark.jars.packages=
-            - /opt/sluicemq/jobs/messages.py
+            - sluicemq
+            - submit
+            - messages
             - --kafka=$(TB_KAFKA_SERVERS)
           envFrom:
             - configMapRef:
@@ -120,9 +121,6 @@ spec:
           env:
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
-            # The driver has no executors elsewhere: its own ports are for itself.
-            - name: SPARK_LOCAL_IP
-              value: 127.0.0.1
             - name: SLUICEMQ_MESSAGE_STORE
               valueFrom:
                 secretKeyRef:
@@ -156,6 +154,14 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
+      volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -186,11 +192,9 @@ spec:
         - name: driver
           image: sluicemq-spark:0.1.0
           command:
-            - /opt/sluicemq/spark/bin/spark-submit
-            - --master=local[4]
-            - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-            - --conf=spark.jars.packages=
-            - /opt/sluicemq/jobs/statistics.py
+            - sluicemq
+            - submit
+            - statistics
             - --kafka=$(TB_KAFKA_SERVERS)
           envFrom:
             - configMapRef:
@@ -198,9 +202,6 @@ spec:
           env:
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
-            # The driver has no executors elsewhere: its own ports are for itself.
-            - name: SPARK_LOCAL_IP
-              value: 127.0.0.1
             - name: SLUICEMQ_STATISTICS_STORE
               valueFrom:
                 secretKeyRef:
@@ -234,6 +235,14 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
+      volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
 ---
 # The archive's folder, which readers mount as well.
 apiVersion: v1
@@ -276,11 +285,9 @@ spec:
         - name: driver
           image: sluicemq-spark:0.1.0
           command:
-            - /opt/sluicemq/spark/bin/spark-submit
-            - --master=local[4]
-            - --properties-file=/opt/sluicemq/share/sluicemq/spark-defaults.conf
-            - --conf=spark.jars.packages=
-            - /opt/sluicemq/jobs/archive.py
+            - sluicemq
+            - submit
+            - archive
             - --kafka=$(TB_KAFKA_SERVERS)
             - --archive=/archive/messages
           envFrom:
@@ -289,9 +296,6 @@ spec:
           env:
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
-            # The driver has no executors elsewhere: its own ports are for itself.
-            - name: SPARK_LOCAL_IP
-              value: 127.0.0.1
           ports:
             - name: metrics
               containerPort: 9464
@@ -321,9 +325,15 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
             - name: archive
               mountPath: /archive
       volumes:
+        - name: kafka
+          secret:
+            secretName: kafka
         - name: archive
           persistentVolumeClaim:
             claimName: archive

@@ -19,6 +19,7 @@ from typer.main import get_command
 
 from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
+from admin.stack.submit_arguments import split_arguments
 from edge.gateway.config import GatewayConfig
 from identity import settings as identity_settings
 from identity.setting_values import ProviderSettings
@@ -47,7 +48,7 @@ _JOB_VARIABLES = {
 METRICS_PORT = 9464
 """Where a part alone on its machine or in its container tells of itself; there is no default."""
 _TELEMETRY = {LISTEN_VARIABLE, FORMAT_VARIABLE, LEVEL_VARIABLE}
-_SPARK = {"SPARK_HOME", "SPARK_LOCAL_IP", "PYSPARK_PYTHON", "JAVA_HOME"}
+KAFKA_CONFIG = "SLUICEMQ_KAFKA_CONFIG"
 _PREFIX = "/opt/sluicemq/"
 _VARIABLE = re.compile(r"\$[({](\w+)[)}]")
 """As Kubernetes and as systemd write one in a command."""
@@ -59,14 +60,14 @@ def check_command(
     """Have the product read a command in its environment, and know each variable in it; returns the options."""
     with patch.context() as inside:
         for name, value in environment.items():
-            inside.setenv(name, value)
+            inside.setenv(name, str(DEPLOY / "kafka.properties") if name == KAFKA_CONFIG else value)
         words = [_VARIABLE.sub(lambda found: environment[found[1]], word) for word in command]
         used = {name for word in command for name in _VARIABLE.findall(word)}
-        if Path(words[0]).name == "spark-submit":
+        assert words[0] in ("sluicemq", _PREFIX + "bin/sluicemq")
+        if words[1] == "submit":
             name, options = _check_submit(words)
-            known = _SPARK | _TELEMETRY | _JOB_VARIABLES.get(name, set())
+            known = {"SPARK_HOME", KAFKA_CONFIG} | _TELEMETRY | _JOB_VARIABLES.get(name, set())
         else:
-            assert words[0] in ("sluicemq", _PREFIX + "bin/sluicemq")
             options, known = _check_sluicemq(words[1:])
     assert environment.keys() - used <= known, environment.keys() - used - known
     return options
@@ -86,27 +87,9 @@ def _check_sluicemq(words: Sequence[str]) -> tuple[Mapping[str, Any], set[str]]:
 
 
 def _check_submit(words: Sequence[str]) -> tuple[str, Mapping[str, Any]]:
-    at = next(number for number, word in enumerate(words) if word.startswith(_PREFIX + "jobs/"))
-    own, job = _joined(words[1:at]), Path(words[at]).stem
-    assert f"--properties-file={_PREFIX}share/sluicemq/spark-defaults.conf" in own
-    assert "--conf=spark.jars.packages=" in own, "nothing is to be fetched at a start"
-    for option in own:
-        name, _, value = option.partition("=")
-        assert name in ("--master", "--deploy-mode", "--properties-file", "--conf"), name
-        if name == "--conf":
-            assert value.partition("=")[0] in spark_settings(), value
-    return job, vars(JOBS[job](words[at + 1 :]))
-
-
-def _joined(words: Sequence[str]) -> list[str]:
-    """`--conf a=b` as `--conf=a=b`."""
-    joined: list[str] = []
-    for word in words:
-        if joined and not word.startswith("--") and "=" not in joined[-1]:
-            joined[-1] += "=" + word
-        else:
-            joined.append(word)
-    return joined
+    job, given = words[2], split_arguments(words[3:])
+    assert given.settings.keys() <= spark_settings()
+    return job, vars(JOBS[job](given.job_options))
 
 
 def gateway_variables() -> set[str]:

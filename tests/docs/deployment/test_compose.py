@@ -118,8 +118,10 @@ def test_nobody_starts_before_the_kafka_topics_are_made(services: dict[str, Any]
     assert all(KafkaTopics().of_node(node) for node in nodes)
 
 
-def test_drivers_own_ports_are_for_themselves(services: dict[str, Any]) -> None:
-    assert all(services[name]["environment"]["SPARK_LOCAL_IP"] == "127.0.0.1" for name in JOBS)
+@pytest.mark.parametrize("name", OURS)
+def test_the_kafka_config_is_mounted(services, name):
+    [secret] = services[name]["secrets"]
+    assert services[name]["environment"]["SLUICEMQ_KAFKA_CONFIG"] == f"/run/secrets/{secret['source']}"
 
 
 def test_histories_start_by_name_only(services: dict[str, Any]) -> None:

@@ -11,8 +11,9 @@ import pyspark
 import pytest
 
 from admin.stack.jars import delta_jars, ensure_jars
+from admin.stack.submission import Job
 from admin.stack.wheel import build_wheel
-from tests.docs.deployment.product import DEPLOY, JOBS
+from tests.docs.deployment.product import DEPLOY
 
 SCRIPT = DEPLOY / "install.sh"
 
@@ -78,11 +79,10 @@ def test_there_is_the_command(installed: Path) -> None:
 
 def test_there_are_the_jobs_by_names_that_stay(installed: Path) -> None:
     jobs = {path.stem: path.resolve() for path in (installed / "jobs").iterdir()}
-    assert jobs.keys() == JOBS.keys()
+    assert jobs.keys() == set(Job)
     for name, job in jobs.items():
         assert job.is_relative_to(installed), "our own, not the clone's"
-        code = Path(JOBS[name].__code__.co_filename)
-        assert job.read_text() == code.read_text(), name
+        assert job.read_text() == Job(name).file.read_text(), name
 
 
 def test_the_settings_are_where_units_and_images_look(installed: Path) -> None:
@@ -99,6 +99,12 @@ def test_it_has_delta_lake_where_that_is_asked_for(installed: Path) -> None:
     assert {path.name for path in delta_jars()} <= {
         path.name for path in (installed / "spark/jars").iterdir()
     }
+
+
+def test_submit_uses_its_spark_home_and_needs_no_further_jars(installed):
+    line = run(installed, "bin/sluicemq", "submit", "archive", "--format=delta", "--print")
+    assert f"{installed}/spark/bin/spark-submit --properties-file {installed}/share/" in line
+    assert "extraClassPath" not in line
 
 
 def test_a_job_finds_all_that_it_imports(installed: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -35,6 +36,7 @@ class Pod:
         return container
 
 
+@functools.cache
 def resources() -> list[Any]:
     """All of them, and the templates that stand in config maps."""
     found = [resource for path in MANIFESTS for resource in yaml.safe_load_all(path.read_text())]
@@ -70,6 +72,10 @@ def pod(name: str) -> Pod:
     return next(found for found in pods() if found.name == name)
 
 
+def secret_named(name):
+    return next(one for one in of_kind("Secret") if one["metadata"]["name"] == name)
+
+
 def environment_of(found: Pod) -> dict[str, str]:
     """The variables that its container has, with what Kubernetes puts in."""
     values: dict[str, str] = {}
@@ -80,11 +86,10 @@ def environment_of(found: Pod) -> dict[str, str]:
             if nameof(one) == f"ConfigMap-{source['configMapRef']['name']}"
         ]
         values |= shared["data"]
-    [secret] = of_kind("Secret")
     for variable in found.container.get("env", []):
         origin = variable.get("valueFrom", {})
         if "secretKeyRef" in origin:
-            assert origin["secretKeyRef"]["name"] == secret["metadata"]["name"]
+            secret = secret_named(origin["secretKeyRef"]["name"])
             values[variable["name"]] = secret["stringData"][origin["secretKeyRef"]["key"]]
         else:
             values[variable["name"]] = variable.get("value", "gw-0")
@@ -119,12 +124,16 @@ def test_our_programs_take_command_and_environment(found: Pod, monkeypatch: pyte
     check_command(found.container["command"], environment_of(found), monkeypatch)
 
 
+@pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
+def test_the_kafka_config_is_mounted(found):
+    folder, _, file = environment_of(found)["SLUICEMQ_KAFKA_CONFIG"].rpartition("/")
+    [mount] = [one for one in found.container["volumeMounts"] if one["mountPath"] == folder]
+    [volume] = [one for one in found.spec["volumes"] if one["name"] == mount["name"]]
+    assert file in secret_named(volume["secret"]["secretName"])["stringData"]
+
+
 def test_each_part_has_one() -> None:
-    jobs = {
-        word.rpartition("/")[2].removesuffix(".py")
-        for found in started()
-        for word in found.container["command"]
-    }
+    jobs = {word for found in started() for word in found.container["command"]}
     assert jobs >= JOBS.keys()
     assert {"StatefulSet-gw", "Deployment-admin", "Job-topics"} <= {found.name for found in started()}
 

@@ -43,7 +43,7 @@ def values(path: Path, wanted: str) -> list[str]:
 
 def environment_of(path: Path) -> dict[str, str]:
     """What systemd puts into a unit's environment, from the files that are installed in /etc/sluicemq."""
-    pairs = values(path, "Environment")
+    pairs = values(path, "Environment") + values(HARDENING.with_name("kafka.conf"), "Environment")
     for file in values(path, "EnvironmentFile"):
         assert Path(file).parent == Path("/etc/sluicemq")
         pairs += [
