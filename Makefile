@@ -2,13 +2,14 @@
 VENV ?= .venv
 BIN := $(VENV)/bin
 PYTHON ?=
-# Processes that run the tests: one takes those on a whole stack, which mostly wait, and another the others
-# (tests/sharing.py), for which two cores do. 0: no process beside pytest's own, to see output as it comes.
-WORKERS ?= 2
+# Test processes. Live tests mostly wait, so this suits two cores (tests/sharing.py). 0 runs them in pytest's own.
+WORKERS ?= 4
+# Fewer, because each may run a whole stack.
+SYSTEM_WORKERS ?= 2
 INSTALLED := $(VENV)/.installed
 JARS := $(VENV)/.jars
 .DEFAULT_GOAL := help
-.PHONY: help venv check audit format test conformance screenshots demo bench chaos up cluster notebooks clean
+.PHONY: help venv check audit format test test-system conformance screenshots demo bench chaos up cluster notebooks clean
 
 help: ## List what make can do
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -31,8 +32,11 @@ format: $(INSTALLED) ## Format the code and repair what the linter can
 	$(BIN)/ruff format
 	$(BIN)/ruff check --fix
 
-test: $(INSTALLED) $(JARS) ## Run all tests, also those on a real Kafka, Spark and MQTT clients
-	$(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS)
+test: $(INSTALLED) $(JARS) ## Unit, property and Spark tests, and live tests on one shared stack
+	$(BIN)/python -m pytest -n $(WORKERS) -m 'not system' $(PYTEST_ARGS)
+
+test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, notebook and packaging tests
+	$(BIN)/python -m pytest -n $(SYSTEM_WORKERS) -m system $(PYTEST_ARGS)
 
 conformance: $(INSTALLED) ## Write docs/conformance.md: each statement of MQTT and the tests that show it
 	$(BIN)/python -m pytest tests/conformance --write-conformance

@@ -6,7 +6,6 @@ import itertools
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
 import pytest
 from confluent_kafka import Producer
@@ -14,13 +13,17 @@ from hypothesis import HealthCheck, settings
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
-from tests.sharing import ByWhatIsShared, turn
+from tests.conformance.gathering import ALL_TESTS
+from tests.sharing import GroupScheduling, start_order
+from tests.suites import is_system_test
 
-# How long an example takes says more of what else the machine does than of the code.
+# No deadlines: they would measure the machine's load. Every run tries the same examples, unless
+# --hypothesis-profile=explore asks for random ones.
 settings.register_profile(
-    "unhurried", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "explore", derandomize=False, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-settings.load_profile("unhurried")
+settings.register_profile("seeded", settings.get_profile("explore"), derandomize=True)
+settings.load_profile("seeded")
 
 # A test's JVMs end before the second compiler has given back what it takes: half of what a router needs to start.
 os.environ.setdefault("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1")
@@ -74,26 +77,17 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> ByWhatIsShared:
-    """Have it used."""
-    return ByWhatIsShared(config, log)
+def pytest_xdist_make_scheduler(config, log):
+    return GroupScheduling(config, log)
 
 
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Order the tests: with one process those on a whole stack come last, for an idle stack would slow all others down.
-
-    With several they come first, for they take longest; and what needs Kafka comes before what needs nothing.
-    """
-    processes = int(getattr(config, "workerinput", {}).get("workercount", 0))
-
-    def order(item: pytest.Item) -> tuple[int, bool, bool]:
-        on_stack = "stack" in getattr(item, "fixturenames", ())
-        own_turn = (
-            turn(item.nodeid, item.get_closest_marker("live") is not None, processes) if processes else 0
-        )
-        return own_turn, on_stack, on_stack and "failures" not in item.path.parts
-
-    items.sort(key=order)
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config, items):
+    """Mark the system tests before `-m` selects, and put the slowest groups first."""
+    config.stash[ALL_TESTS] = list(items)
+    for item in filter(is_system_test, items):
+        item.add_marker(pytest.mark.system)
+    items.sort(key=start_order)
 
 
 _numbers = itertools.count(1)

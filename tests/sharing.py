@@ -1,67 +1,48 @@
-"""Which tests share something that takes long to start, and how the processes of `-n` take tests on.
+"""How tests are distributed over pytest-xdist workers.
 
-A test on a whole stack mostly waits: for a heartbeat that stays away, a batch that ends, a JVM that starts. So one of
-two processes takes these, on one stack at a time, and the other meanwhile takes the others. From three on, two take
-those on a stack: one those that need a stack of their own or do harm to theirs, another those that share one.
+Most of a live test's time is spent waiting, so there are more workers than cores. Tests that share an expensive
+fixture form a group, which runs in one worker so that the fixture starts once. Any other file is a group by itself.
 """
 
 from __future__ import annotations
 
-from pathlib import Path
+from xdist.scheduler import LoadScopeScheduling
 
-from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
-
-ROOT = Path(__file__).parents[1]
-_OWN_STACK = "stacks of their own"
-_STACK = "the stack"
-_ROUTER = "the router's Spark session"
-_SINKS = "the sinks' Spark session"
-_FIRST = (_OWN_STACK, _STACK, _ROUTER, _SINKS)
-"""What takes longest, longest first."""
-PLACES = {
-    "tests/live/failures/": _OWN_STACK,
-    "tests/live/test_spark_cluster.py": _OWN_STACK,
-    "tests/bench/chaos/test_run.py": _OWN_STACK,
-    "tests/admin/stack/test_sink.py": _OWN_STACK,
-    "tests/admin/cli/test_up.py": _OWN_STACK,
-    "tests/live/": _STACK,
-    "tests/notebooks/": _STACK,
-    "tests/admin/stack/test_embedded.py": _STACK,
-    "tests/routing/": _ROUTER,
-    "tests/sinks/": _SINKS,
-    "tests/stores/": "the stores' servers",
-    "tests/identity/": "the databases' servers",
+SHARED_STACK = "shared stack"
+GROUPS = {
+    "tests/live/failures/": "failure stack",
+    "tests/live/test_spark_cluster.py": "Spark cluster",
+    "tests/live/": SHARED_STACK,
+    "tests/notebooks/": SHARED_STACK,
+    "tests/admin/stack/test_embedded.py": SHARED_STACK,
+    "tests/routing/": "Spark session",
+    "tests/sinks/": "Spark session",
+    "tests/stores/": "stores",
+    "tests/identity/": "identity databases",
 }
-"""Where tests stand, and what those there share; the first that fits counts."""
-_ENOUGH_FOR_TWO_STACKS = 3
-"""Processes. Two alone would both want the processor for their stacks, and what waits for neither would come last."""
+"""Path prefix → group. The first match counts, and groups start in this order."""
 
 
-def shared_by(node_id: str, processes: int) -> str:
-    """What a test shares with others, where so many processes run tests; else its file."""
+def group_of(node_id):
+    """The group of a test."""
     path = node_id.partition("::")[0]
-    shared = next((shared for place, shared in PLACES.items() if path.startswith(place)), path)
-    return _STACK if shared == _OWN_STACK and processes < _ENOUGH_FOR_TWO_STACKS else shared
+    return next((group for prefix, group in GROUPS.items() if path.startswith(prefix)), path)
 
 
-def is_on_a_stack(node_id: str) -> bool:
-    """Whether a test stands where those on a whole stack do."""
-    return shared_by(node_id, _ENOUGH_FOR_TWO_STACKS) in (_OWN_STACK, _STACK)
+def start_order(item):
+    """Sort key that starts slow tests first: the named groups, then live tests, then unit tests."""
+    named = list(GROUPS.values())
+    group = group_of(item.nodeid)
+    return named.index(group) if group in named else len(named) + (not item.get_closest_marker("live"))
 
 
-def turn(node_id: str, is_live: bool, processes: int) -> int:
-    """When a test is taken on, before those with higher numbers: what takes longest first, then what needs Kafka."""
-    shared = shared_by(node_id, processes)
-    return _FIRST.index(shared) if shared in _FIRST else len(_FIRST) + (not is_live)
+class GroupScheduling(LoadScopeScheduling):
+    """Gives each group to one worker, in collection order."""
 
+    def _split_scope(self, nodeid):
+        return group_of(nodeid)
 
-class ByWhatIsShared(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types
-    """Keeps in one process the tests that share something, in the order in which they were collected."""
-
-    def _split_scope(self, nodeid: str) -> str:
-        return shared_by(nodeid, self.numnodes)
-
-    def schedule(self) -> None:
-        """Hand out what was collected first at first; xdist would begin with what has most tests."""
+    def schedule(self):
+        # By default xdist starts with the group that has the most tests, which is not the slowest.
         self.config.option.loadscopereorder = False
         super().schedule()

@@ -21,6 +21,8 @@ from tests.conformance.statements import EDITIONS, StatementError
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
+ALL_TESTS = pytest.StashKey[list[pytest.Item]]()
+"""The collected tests, before `-m` and `-k` deselect any."""
 Shown = dict[tuple[str, str], list[str]]
 """For each statement, by edition and id, the tests that show it."""
 
@@ -37,7 +39,9 @@ def gather(session: pytest.Session) -> Shown:
         StatementError: They cannot be collected, or a mark is not well formed.
     """
     shown: Shown = {}
-    for test, positional, named in marks_of(session.items) if _has_all(session) else _marks():
+    for test, positional, named in (
+        marks_of(session.config.stash[ALL_TESTS]) if _has_all(session) else _marks()
+    ):
         if positional or not named or not named.keys() <= EDITIONS.keys():
             raise StatementError(f"{test}: write @pytest.mark.mqtt(v3=..., v5=...), one of them or both")
         for edition, ids in named.items():
@@ -51,7 +55,7 @@ def gather(session: pytest.Session) -> Shown:
 def _has_all(session: pytest.Session) -> bool:
     """Whether no argument has named a part, and none has left one out."""
     options = session.config.option
-    left_out = (options.keyword, options.markexpr, options.deselect, options.ignore, options.ignore_glob)
+    left_out = (options.ignore, options.ignore_glob)
     named = session.config.args_source != pytest.Config.ArgsSource.TESTPATHS
     return not named and not any(left_out) and not options.lf
 

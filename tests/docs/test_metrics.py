@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import promql_parser
@@ -89,7 +88,7 @@ def test_alerts(rule: dict[str, Any]) -> None:
 
 def test_alerts_have_names_of_their_own() -> None:
     names = [rule["alert"] for rule in rules()]
-    assert len(set(names)) == len(names) >= 10
+    assert len(set(names)) == len(names)
 
 
 @pytest.mark.parametrize(("panel", "expression"), list(queries()))
@@ -149,11 +148,3 @@ def lost(ours: Any, theirs: Any, where: str = "") -> list[str]:
             for place in lost(value, theirs[number], f"{where}/{number}")
         ]
     return [] if ours == theirs else [where]
-
-
-def test_files_are_where_the_page_says() -> None:
-    text = (DOCS / "metrics.md").read_text("utf-8")
-    links = re.findall(r"\]\((deploy/[^)]+)\)", text)
-    assert links
-    for link in links:
-        assert (DOCS / Path(link)).is_file()

@@ -1,24 +1,20 @@
-"""Tests on a whole stack stand where the processes that run tests look for them (tests/sharing.py)."""
+"""The paths in tests/sharing.py and tests/suites.py match the tests."""
 
 from __future__ import annotations
 
-import pytest
-
-from tests.sharing import PLACES, ROOT, is_on_a_stack, shared_by
-
-
-def test_each_place_is_there() -> None:
-    assert [place for place in PLACES if not (ROOT / place).exists()] == []
+from tests.sharing import GROUPS, group_of
+from tests.suites import SYSTEM_PATHS
 
 
-def test_all_on_a_stack_are_known(request: pytest.FixtureRequest) -> None:
-    """Of the tests that this run has collected. Else another process would start the stack a second time."""
-    on_stack = {item.nodeid for item in request.session.items if "stack" in getattr(item, "fixturenames", ())}
-    assert sorted(node_id for node_id in on_stack if not is_on_a_stack(node_id)) == []
+def test_every_path_exists(pytestconfig):
+    assert [path for path in (*GROUPS, *SYSTEM_PATHS) if not (pytestconfig.rootpath / path).exists()] == []
 
 
-def test_two_processes_run_one_stack() -> None:
-    harmful, harmless = "tests/live/failures/test_poison.py::test_a", "tests/live/test_wills.py::test_b"
-    assert shared_by(harmful, 2) == shared_by(harmless, 2)
-    assert shared_by(harmful, 3) != shared_by(harmless, 3)
-    assert shared_by("tests/contracts/test_topics.py::test_c[a::b]", 2) == "tests/contracts/test_topics.py"
+def test_every_test_on_a_stack_is_in_a_named_group(request):
+    """Otherwise another worker would start the stack a second time."""
+    groups = {group_of(item.nodeid) for item in request.session.items if "stack" in item.fixturenames}
+    assert groups <= set(GROUPS.values())
+
+
+def test_any_other_file_is_its_own_group():
+    assert group_of("tests/contracts/test_topics.py::test_c[a::b]") == "tests/contracts/test_topics.py"

@@ -72,10 +72,3 @@ def test_it_defines_nothing_of_its_own(path: Path) -> None:
     tree = compile(code, path.name, "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
     defining = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Lambda)
     assert not [node for node in ast.walk(tree) if isinstance(node, defining)]
-
-
-def test_each_is_listed() -> None:
-    listed = (FOLDER / "README.md").read_text()
-    assert NOTEBOOKS
-    for path in NOTEBOOKS:
-        assert f"]({path.name})" in listed

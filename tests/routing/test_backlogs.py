@@ -17,7 +17,7 @@ from routing import records
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
 
 
 def ends_of_batches(checkpoint: Path) -> list[int]:

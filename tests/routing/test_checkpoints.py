@@ -17,7 +17,7 @@ from tests.routing.broker import Broker
 from tests.routing.running import running_router
 from tests.spark_session import submit_environment
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
 
 BATCHES = 2
 RETAINED = 10

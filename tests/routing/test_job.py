@@ -26,6 +26,7 @@ def job(broker: Broker, place: Path, *options: str) -> AbstractContextManager[su
 
 @pytest.mark.live
 @pytest.mark.timeout(400)
+@pytest.mark.system
 def test_kill_in_mid_batch_loses_nothing_and_keeps_the_order(broker: Broker, tmp_path: Path) -> None:
     broker.create_nodes("n1")
     broker.subscribe("c1", "k/#", "n1")

@@ -29,6 +29,7 @@ def job(log: Log, settings: StoreSettings, place: Path) -> Iterator[subprocess.P
 
 @pytest.mark.live
 @pytest.mark.timeout(400)
+@pytest.mark.system
 def test_kill_loses_nothing_and_doubles_nothing(log: Log, tmp_path: Path) -> None:
     settings = StoreSettings(f"sqlite:///{tmp_path / 'store.db'}", log.topics.prefix)
     with job(log, settings, tmp_path) as process:

@@ -87,6 +87,7 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
 
 @pytest.mark.live
 @pytest.mark.timeout(400)
+@pytest.mark.system
 def test_kill_loses_no_message_and_doubles_none(publishes: Publishes, tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/messages.db"
     arguments = [
@@ -120,6 +121,7 @@ def test_kill_loses_no_message_and_doubles_none(publishes: Publishes, tmp_path: 
 
 @pytest.mark.live
 @pytest.mark.timeout(400)
+@pytest.mark.system
 def test_kill_loses_no_statistics_and_doubles_none(
     kafka: LiveKafka, unique: Callable[[str], str], tmp_path: Path
 ) -> None:

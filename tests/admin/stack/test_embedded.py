@@ -14,6 +14,7 @@ from admin.stack.ports import free_ports
 
 @pytest.mark.live
 @pytest.mark.parametrize("part", ["gw2", "router", "sink", "valkey"])
+@pytest.mark.system
 def test_a_killed_part_comes_back(stack: Stack, part: str) -> None:
     pid = stack.pid(part)
     before = stack.kill(part)

@@ -52,6 +52,7 @@ def publish_all(stack: Stack, payloads: list[bytes]) -> None:
 
 @pytest.mark.live
 @pytest.mark.timeout(600)
+@pytest.mark.system
 def test_store_and_sinks_come_back(tmp_path: Path) -> None:
     archive, messages = tmp_path / "archive", f"sqlite:///{tmp_path / 'messages.db'}"
     options = StackOptions(

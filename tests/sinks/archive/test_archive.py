@@ -192,6 +192,7 @@ def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.system
 def test_kill_loses_nothing_and_doubles_nothing(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:

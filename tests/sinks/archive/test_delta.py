@@ -87,6 +87,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
 
 
 @pytest.mark.timeout(1_200)
+@pytest.mark.system
 def test_kill_loses_nothing_and_doubles_nothing(publishes: Publishes, tmp_path: Path) -> None:
     place, jars = tmp_path / "archive #1", delta_jars()
     arguments = ["--kafka", publishes.bootstrap, "--topic-prefix", publishes.topics.prefix]
