@@ -22,6 +22,8 @@ ROUTER_P50_NOW, ROUTER_P99_NOW = "router_latency_p50_us_now", "router_latency_p9
 ROUTER_BACKLOG_NOW = "router_backlog_now"
 """Records that the router is not proven to have routed; the same."""
 _HIGHEST = (1 << 63) - 1
+_LONGEST_NAME_BYTES = 1_024
+"""A node and a counter together must fit an index entry of PostgreSQL."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +59,10 @@ def decode(key: bytes | None, value: bytes | None) -> HistoricalRecord:
         )
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         is_right = False
-    if not is_right or not node or "\0" in node or any("\0" in name for name in counters):
+    if not is_right or not node or not all(map(_is_name, (node, *counters))):
         raise RecordError("a gateway's counters are not a JSON object with at_ms and counters")
     return HistoricalRecord(node, at_ms, dict(counters))
+
+
+def _is_name(name: str) -> bool:
+    return "\0" not in name and len(name.encode()) <= _LONGEST_NAME_BYTES

@@ -23,6 +23,7 @@ EVENT = "event"
 """First header of an event; its value is the kind."""
 
 _PACKET_IDS = 65_535
+_HIGHEST_OFFSET = (1 << 63) - 1
 
 
 class EventKind(StrEnum):
@@ -133,6 +134,8 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
     except (ValueError, RecursionError):  # JSON can nest deeper than Python recurses
         offsets = None
     # bool is a kind of int in Python, and no offset.
-    if not isinstance(offsets, list) or not all(type(one) is int and one >= 0 for one in offsets):
+    if not isinstance(offsets, list) or not all(
+        type(one) is int and 0 <= one <= _HIGHEST_OFFSET for one in offsets
+    ):
         raise RecordError(f"the value of an {EVENT} {known} is not a JSON array of offsets")
     return Event(offset, client_id, known, tuple(offsets))

@@ -5,7 +5,7 @@ is a function of `tbmq.msg.persisted` up to its position, and a lost one is rebu
 the router or a sink; docs/persistence.md is its layout for users.
 """
 
-from stores.errors import StalePositionError, StoreError, StoreUnavailableError, StoreUrlError
+from stores.errors import StalePositionError, StoreError, StoreFullError, StoreUnavailableError, StoreUrlError
 from stores.open import open_store
 from stores.port import (
     DEFAULT_LIMITS,
@@ -29,6 +29,7 @@ __all__ = [
     "Store",
     "StoreCounts",
     "StoreError",
+    "StoreFullError",
     "StoreUnavailableError",
     "StoreUrlError",
     "StoredMessage",

@@ -3,6 +3,7 @@
 StoreError
 ├── StoreUrlError (also a ValueError)   the URL does not name a store that there is
 ├── StoreUnavailableError               the store does not answer, or refuses
+│   └── StoreFullError                  Redis has reached its memory limit
 └── StalePositionError                  another writer has moved the partition's position
 """
 
@@ -24,6 +25,14 @@ class StoreUnavailableError(StoreError):
         """`url` without its password; `reason` as the library tells it."""
         super().__init__(f"the store at {url} cannot be used: {reason}")
         self.url = url
+
+
+class StoreFullError(StoreUnavailableError):
+    """Redis has reached its memory limit. Nothing is written; reads and deletions still work."""
+
+    def __init__(self, url: str) -> None:
+        """`url` without its password."""
+        super().__init__(url, "it is full; raise maxmemory, or lower the sink's --limit or --ttl-seconds")
 
 
 class StalePositionError(StoreError):

@@ -63,28 +63,28 @@ class LogDatabase:
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
         """The next offset of each partition; None where nothing of it is there."""
         table = self._positions
-        with self.reading() as connection:
+        with self._reaching(), self._reader.begin() as connection:
             found = {row.kafka_partition: row.next_offset for row in connection.execute(select(table))}
         return {partition: found.get(partition) for partition in partitions}
 
     @contextmanager
     def reading(self) -> Iterator[Connection]:
-        """A transaction that sees one state of the database throughout.
+        """A transaction for searches, which may be slow; it sees one state of the database throughout.
 
         Raises:
             StoreUnavailableError: It does not answer.
         """
-        with self._reaching(), self._reader.begin() as connection:
+        with self._reaching(), sql_engine.begin_slow(self._reader) as connection:
             yield connection
 
     @contextmanager
     def writing(self) -> Iterator[Connection]:
-        """A transaction that writes; undone when the block raises.
+        """A transaction for maintenance, which may be slow; undone when the block raises.
 
         Raises:
             StoreUnavailableError: It does not answer.
         """
-        with self._reaching(), self._writer.begin() as connection:
+        with self._reaching(), sql_engine.begin_slow(self._writer) as connection:
             yield connection
 
     def advance(
@@ -98,7 +98,7 @@ class LogDatabase:
         """
         table = self._positions
         try:
-            with self.writing() as connection:
+            with self._reaching(), self._writer.begin() as connection:
                 locked = select(table.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
                 stands = connection.scalar(locked)
                 if stands != begins:
@@ -113,6 +113,11 @@ class LogDatabase:
         except exc.IntegrityError as error:
             # Two writers that both found the partition, or a row that both were to make, unknown; the other was first.
             raise StalePositionError(partition, begins, None) from error
+
+    def misconfiguration(self) -> str | None:
+        """A server setting that can reject messages, with its remedy; None if there is none."""
+        with self._reaching():
+            return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     def close(self) -> None:
         """Give the connections back."""

@@ -6,7 +6,7 @@ answer.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -119,7 +119,19 @@ class Store(Protocol):
 
         Raises:
             StalePositionError: The store stands elsewhere than where the batch begins.
+            StoreFullError: The batch adds messages, and there is no memory for them.
         """
+        ...
+
+    def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
+        """Delete the messages that are `cleared` or `deleted` further on in the log; the position does not move.
+
+        Works on a full store. Readers get the same backlog, since they apply the rest of the log themselves.
+        """
+        ...
+
+    def misconfiguration(self) -> str | None:
+        """A server setting that can lose or reject messages, with its remedy; None if there is none."""
         ...
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:

@@ -7,8 +7,9 @@ together and a batch is one script. Keys: docs/persistence.md.
 
 from __future__ import annotations
 
+import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from importlib.resources import files
 from itertools import islice
@@ -20,10 +21,12 @@ from redis.cluster import RedisCluster
 
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import redis_client, stored_headers
-from stores.errors import StalePositionError, StoreUnavailableError
+from stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
 from stores.port import DEFAULT_LIMITS, ClientBacklog, Limits, StoreCounts, StoredMessage, WaitingCounts
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
+_READ = (files("stores") / "read.lua").read_text()
+_RELEASE = (files("stores") / "release.lua").read_text()
 _DROP_EXPIRED = (files("stores") / "drop_expired.lua").read_text()
 _COUNT_WAITING = (files("stores") / "count_waiting.lua").read_text()
 _NONE = "-"
@@ -60,12 +63,12 @@ class RedisStore:
 
     def partition_position(self, partition: int) -> Position | None:
         """See the port."""
-        with self._reaching():
-            pipeline = self._client.pipeline(transaction=True)
-            pipeline.hmget(self._key(partition, "position"), "next", "marks")
-            pipeline.execute_command("HGETALL", self._key(partition, "seen"))
-            (next_offset, marks), seen = pipeline.execute()
-        self._issued(2)
+        (next_offset, marks), seen = self._read(
+            ("HMGET", self._key(partition, "position"), "next", "marks"),
+            ("HGETALL", self._key(partition, "seen")),
+        )
+        if isinstance(seen, list):  # a script's reply is flat
+            seen = dict(zip(seen[::2], seen[1::2], strict=True))
         return _position(
             next_offset, marks, {client.decode(): line.decode() for client, line in seen.items()}
         )
@@ -76,7 +79,8 @@ class RedisStore:
         marks, seen = split_repeats(batch.position.repeats)
         begins = _NONE if batch.begins is None else batch.begins
         arguments: list[Any] = [begins, batch.position.next_offset, marks, int(self._clock() * 1000)]
-        arguments += [self._limits.ttl_seconds * 1000, self._limits.messages, len(seen)]
+        arguments += [self._limits.ttl_seconds * 1000, self._limits.messages]
+        arguments += [int(any(changes.added for changes in batch.clients.values())), len(seen)]
         for line in seen.items():
             arguments += line
         for client_id, changes in batch.clients.items():
@@ -94,16 +98,31 @@ class RedisStore:
             return 0  # an answer that was lost on the way: what the log has up to there is in
         raise StalePositionError(partition, batch.begins, stands)
 
+    def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
+        """See the port."""
+        keys = [self._key(partition, "messages", client_id) for client_id in clients]
+        arguments = [argument for changes in clients.values() for argument in _deletions(changes)]
+        if keys:
+            with self._reaching():
+                self._issued(self._client.eval(_RELEASE, len(keys), *keys, *arguments))
+
+    def misconfiguration(self) -> str | None:
+        """See the port."""
+        with self._reaching():
+            policy = redis_client.eviction_policy(self._client)
+        return policy and (
+            f"the store at {self._shown_url} has maxmemory-policy {policy} and loses messages when it is full: "
+            "set it to noeviction"
+        )
+
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
         """See the port. One round trip."""
-        with self._reaching():
-            pipeline = self._client.pipeline(transaction=True)
-            pipeline.hmget(self._key(partition, "position"), "next", "marks")
-            pipeline.hget(self._key(partition, "seen"), client_id)
-            pipeline.execute_command("ZRANGE", self._key(partition, "received", client_id), 0, -1)
-            pipeline.execute_command("XRANGE", self._key(partition, "messages", client_id), "-", "+")
-            (next_offset, marks), line, received, entries = pipeline.execute()
-        self._issued(4)
+        (next_offset, marks), line, received, entries = self._read(
+            ("HMGET", self._key(partition, "position"), "next", "marks"),
+            ("HGET", self._key(partition, "seen"), client_id),
+            ("ZRANGE", self._key(partition, "received", client_id), "0", "-1"),
+            ("XRANGE", self._key(partition, "messages", client_id), "-", "+"),
+        )
         since = self._since_ms()
         messages = [
             StoredMessage(int(id[:-2]), value, headers.decode())  # an id ends in "-1"
@@ -157,6 +176,20 @@ class RedisStore:
         """See the port."""
         self._client.close()
 
+    def _read(self, *commands: tuple[str, ...]) -> Any:
+        """The replies to read commands (name, key, arguments), from one snapshot."""
+        self._issued(len(commands))
+        with self._reaching():
+            pipeline = self._client.pipeline(transaction=True)
+            for command in commands:
+                pipeline.execute_command(*command)
+            try:
+                return pipeline.execute()
+            except redis.OutOfMemoryError:  # only then: a script copies every payload twice more
+                keys = [key for _, key, *_ in commands]
+                calls = [json.dumps([name, *arguments]) for name, _, *arguments in commands]
+                return self._client.eval(_READ, len(keys), *keys, *calls)
+
     def _since_ms(self) -> float:
         """Messages that were stored before this are past their TTL."""
         return (self._clock() - self._limits.ttl_seconds) * 1000
@@ -180,6 +213,8 @@ class RedisStore:
     def _reaching(self) -> Iterator[None]:
         try:
             yield
+        except redis.OutOfMemoryError as error:
+            raise StoreFullError(self._shown_url) from error
         except redis_client.FAILURES as error:
             raise StoreUnavailableError(self._shown_url, redis_client.reason(error)) from error
 
@@ -189,10 +224,12 @@ def _chunks(keys: Iterator[bytes]) -> Iterator[list[bytes]]:
         yield chunk
 
 
+def _deletions(changes: ClientChanges) -> list[Any]:
+    return [_NONE if changes.cleared is None else changes.cleared, len(changes.deleted), *changes.deleted]
+
+
 def _arguments(changes: ClientChanges) -> list[Any]:
-    arguments: list[Any] = [_NONE if changes.cleared is None else changes.cleared]
-    arguments += [len(changes.deleted), *changes.deleted, len(changes.received), *changes.received]
-    arguments.append(len(changes.added))
+    arguments = [*_deletions(changes), len(changes.received), *changes.received, len(changes.added)]
     for offset, message in changes.added.items():
         arguments += (offset, stored_headers.encode(message.headers), message.value)
     return arguments

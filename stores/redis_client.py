@@ -43,6 +43,21 @@ def connect(url: str, shown_url: str) -> redis.Redis | RedisCluster:
     return client
 
 
+def eviction_policy(client: Any) -> str | None:
+    """The policy by which any of the servers evicts keys; None if none does, or if this user may not ask."""
+    try:
+        # INFO, because managed services disable CONFIG.
+        if isinstance(client, RedisCluster):
+            cluster: Any = client
+            servers = [cluster.info("memory", target_nodes=node) for node in cluster.get_primaries()]
+        else:
+            servers = [client.info("memory")]
+    except redis.ResponseError:
+        return None
+    policies = {server.get("maxmemory_policy") for server in servers if server.get("maxmemory") != 0}
+    return min(policies - {None, "noeviction"}, default=None)
+
+
 def reason(error: Exception) -> str:
     """What the library said, in its first line."""
     return (str(error).splitlines() or [type(error).__name__])[0]

@@ -7,15 +7,16 @@ columns: docs/persistence.md.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from threading import Lock
 from typing import Any
 
 from sqlalchemy import Connection, Engine, bindparam, case, delete, event, exc, func, insert, select, update
 
-from contracts.persisted_log import PartitionBatch, Position, join_repeats, split_repeats
+from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import sql_engine, stored_headers
+from stores.client_keys import client_key
 from stores.errors import StalePositionError, StoreUnavailableError
 from stores.port import DEFAULT_LIMITS, ClientBacklog, Limits, StoreCounts, StoredMessage, WaitingCounts
 from stores.tables import MESSAGES, POSITIONS, RECEIVED, SEEN
@@ -52,7 +53,7 @@ class SqlStore:
     def partition_position(self, partition: int) -> Position | None:
         """See the port."""
         with self._reaching(), self._reader.begin() as connection:
-            seen = select(SEEN.c.client_id, SEEN.c.filters).where(SEEN.c.kafka_partition == partition)
+            seen = select(SEEN).where(SEEN.c.kafka_partition == partition)
             return _position(connection, partition, seen)
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
@@ -65,11 +66,23 @@ class SqlStore:
                         return 0  # an answer that was lost on the way: what the log has up to there is in
                     raise StalePositionError(partition, batch.begins, stands)
                 _write_position(connection, partition, batch.position, known=stands is not None)
-                self._write_changes(connection, partition, batch)
+                self._write_changes(connection, partition, batch.clients)
                 return self._drop_oldest(connection, partition, batch)
         except exc.IntegrityError as error:
             # Two writers that both found the partition unknown; the other was first.
             raise StalePositionError(partition, None, None) from error
+
+    def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
+        """See the port."""
+        deletions = {client_id: ClientChanges(one.cleared, one.deleted) for client_id, one in clients.items()}
+        with self._reaching(), self._writer.begin() as connection:
+            _lock_position(connection, partition)
+            self._write_changes(connection, partition, deletions)
+
+    def misconfiguration(self) -> str | None:
+        """See the port."""
+        with self._reaching():
+            return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
         """See the port."""
@@ -81,9 +94,7 @@ class SqlStore:
             .order_by(MESSAGES.c.log_offset)
         )
         with self._reaching(), self._reader.begin() as connection:
-            position = _position(
-                connection, partition, select(SEEN.c.client_id, SEEN.c.filters).filter_by(**key)
-            )
+            position = _position(connection, partition, select(SEEN).filter_by(**key))
             received = set(connection.scalars(select(RECEIVED.c.log_offset).filter_by(**key)))
             rows = connection.execute(messages).all()
         return ClientBacklog(
@@ -108,7 +119,7 @@ class SqlStore:
     def drop_expired(self) -> int:
         """See the port."""
         before = int(self._since_ms())
-        with self._reaching(), self._writer.begin() as connection:
+        with self._reaching(), sql_engine.begin_slow(self._writer) as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.stored_at_ms < before)).rowcount
 
     def counts(self) -> StoreCounts:
@@ -119,7 +130,7 @@ class SqlStore:
             .group_by(MESSAGES.c.kafka_partition, MESSAGES.c.client_id)
             .subquery()
         )
-        with self._reaching(), self._reader.begin() as connection:
+        with self._reaching(), sql_engine.begin_slow(self._reader) as connection:
             clients, messages = connection.execute(
                 select(func.count(), func.sum(of_clients.c.messages)).select_from(of_clients)
             ).one()
@@ -134,14 +145,16 @@ class SqlStore:
         """Messages that were stored before this are past their TTL."""
         return (self._clock() - self._limits.ttl_seconds) * 1000
 
-    def _write_changes(self, connection: Connection, partition: int, batch: PartitionBatch) -> None:
+    def _write_changes(
+        self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
+    ) -> None:
         """In the order that `ClientChanges` asks for: cleared, deleted, received, added."""
         cleared: Rows = []
         gone: Rows = []
         received: Rows = []
         added: Rows = []
         now = int(self._clock() * 1000)
-        for client_id, changes in batch.clients.items():
+        for client_id, changes in clients.items():
             if changes.cleared is not None:
                 cleared.append({"client": client_id, "offset": changes.cleared})
             gone += [{"client": client_id, "offset": offset} for offset in changes.deleted | changes.received]
@@ -225,7 +238,12 @@ def _write_position(connection: Connection, partition: int, position: Position, 
         connection.execute(insert(POSITIONS).values(kafka_partition=partition, dropped=0, **values))
     connection.execute(delete(SEEN).filter_by(kafka_partition=partition))
     lines = [
-        {"kafka_partition": partition, "client_id": client_id, "filters": line}
+        {
+            "kafka_partition": partition,
+            "client_id": client_id,
+            "long_client_id": None if client_key(client_id) == client_id else client_id,
+            "filters": line,
+        }
         for client_id, line in seen.items()
     ]
     _execute(connection, insert(SEEN), lines)
@@ -237,5 +255,5 @@ def _position(connection: Connection, partition: int, seen: Any) -> Position | N
     ).one_or_none()
     if row is None:
         return None
-    lines = {line.client_id: line.filters for line in connection.execute(seen)}
+    lines = {line.long_client_id or line.client_id: line.filters for line in connection.execute(seen)}
     return Position(row.next_offset, join_repeats(row.marks, lines))

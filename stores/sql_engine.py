@@ -22,6 +22,10 @@ from stores.errors import StoreUnavailableError, StoreUrlError
 
 _MIGRATION_LOCK = 0x51_CE  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
 _WAIT_SECONDS = 30  # for another writer of the same file
+_SOCKET_TIMEOUT = 30
+"""Seconds that PostgreSQL may stay silent, unless the URL has `socket_timeout`. A batch's statements take far less."""
+_SLOW_SECONDS = 3_600
+"""The same for statements that scan a table."""
 _migrating = threading.Lock()
 """Alembic keeps the migration that runs in variables of its modules, so a process can run one at a time."""
 
@@ -101,13 +105,57 @@ def reason(error: exc.SQLAlchemyError) -> str:
     return (str(cause).splitlines() or [type(cause).__name__])[0]
 
 
-def postgresql(url: URL, **options: Any) -> Engine:
-    """An engine on PostgreSQL; `options` are `create_engine`'s."""
-    # Each connection is tried before it is used, as those in the pool die with the server.
-    connect_args = {"connect_timeout": 5} if "connect_timeout" not in url.query else {}
-    return create_engine(
-        url, pool_pre_ping=True, pool_timeout=_WAIT_SECONDS, connect_args=connect_args, **options
+@contextmanager
+def begin_slow(engine: Engine) -> Iterator[Connection]:
+    """Begin a transaction whose duration grows with the tables, and which the socket timeout must not cut short."""
+    with engine.begin() as connection:
+        if engine.dialect.name != "postgresql":
+            yield connection
+            return
+        connection.exec_driver_sql("SET LOCAL lock_timeout = 0")
+        driver: Any = connection.connection.driver_connection
+        usual = driver.socket_timeout
+        driver.socket_timeout = max(usual, _SLOW_SECONDS)
+        try:
+            yield connection
+        finally:
+            driver.socket_timeout = usual
+
+
+def misconfiguration(engine: Engine, shown_url: str) -> str | None:
+    """Why the database cannot store every client id and topic; None if it can."""
+    if engine.dialect.name != "postgresql":
+        return None
+    with engine.connect() as connection:
+        encoding = connection.scalar(text("SHOW server_encoding"))
+    if encoding in ("UTF8", "SQL_ASCII"):  # the second stores any bytes
+        return None
+    return (
+        f"{shown_url} has encoding {encoding} and cannot store all client ids and topics: use a UTF8 database"
     )
+
+
+def postgresql(url: URL, **options: Any) -> Engine:
+    """An engine on PostgreSQL; `options` are `create_engine`'s.
+
+    Raises:
+        ModuleNotFoundError: The driver is not installed.
+        ValueError: The URL's `socket_timeout` is invalid.
+    """
+    from stores.postgresql import connect  # psycopg is optional
+
+    seconds = str(url.query.get("socket_timeout", _SOCKET_TIMEOUT))
+    if not seconds.isdecimal() or not int(seconds):
+        raise ValueError("socket_timeout must be a whole number of seconds, at least 1")
+    url = url.difference_update_query(["socket_timeout"])
+    # Each connection is tried before it is used, as those in the pool die with the server.
+    engine = create_engine(url, pool_pre_ping=True, pool_timeout=_WAIT_SECONDS, **options)
+
+    @event.listens_for(engine, "do_connect")
+    def connect_timed(_dialect: Any, _record: Any, arguments: Any, parameters: Any) -> Any:
+        return connect(int(seconds), *arguments, **parameters)
+
+    return engine
 
 
 def sqlite(url: URL, synchronous: str, **options: Any) -> Engine:
@@ -157,7 +205,7 @@ def migrate(engine: Engine, scripts: Traversable, lock: int) -> None:
         lock: What all who work with these tables take for PostgreSQL's advisory lock.
     """
     config = Config()
-    with _migrating, _in_folder(scripts) as folder, writing(engine).begin() as connection:
+    with _migrating, _in_folder(scripts) as folder, begin_slow(writing(engine)) as connection:
         config.set_main_option("script_location", str(folder))
         if engine.dialect.name == "postgresql":
             connection.execute(text("SELECT pg_advisory_xact_lock(:lock)"), {"lock": lock})

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from sqlalchemy import BigInteger, Column, Index, Integer, LargeBinary, MetaData, Table, Text
 
+from stores.client_keys import ClientKey
+
 METADATA = MetaData()
 
 POSITIONS = Table(
@@ -18,14 +20,15 @@ SEEN = Table(
     "persisted_seen",
     METADATA,
     Column("kafka_partition", Integer, primary_key=True, autoincrement=False),
-    Column("client_id", Text, primary_key=True),
+    Column("client_id", ClientKey, primary_key=True),
     Column("filters", Text, nullable=False),
+    Column("long_client_id", Text),  # the whole id, where the key is shortened
 )
 MESSAGES = Table(
     "persisted_message",
     METADATA,
     Column("kafka_partition", Integer, primary_key=True, autoincrement=False),
-    Column("client_id", Text, primary_key=True),
+    Column("client_id", ClientKey, primary_key=True),
     Column("log_offset", BigInteger, primary_key=True, autoincrement=False),
     Column("stored_at_ms", BigInteger, nullable=False),
     Column("headers", Text, nullable=False),
@@ -36,6 +39,6 @@ RECEIVED = Table(
     "persisted_received",
     METADATA,
     Column("kafka_partition", Integer, primary_key=True, autoincrement=False),
-    Column("client_id", Text, primary_key=True),
+    Column("client_id", ClientKey, primary_key=True),
     Column("log_offset", BigInteger, primary_key=True, autoincrement=False),
 )

@@ -2,7 +2,7 @@
 --
 -- KEYS: position, seen, then for each client its messages and its received marks. All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), marks, now (ms), TTL (ms), limit of messages,
---       number of seen lines, then (client id, line) each;
+--       whether any message is added (1 or 0), number of seen lines, then (client id, line) each;
 --       then for each client: cleared ('-' for none), and three counted lists: deleted, received, added, where
 --       an added message takes three values: offset, headers, value.
 -- Returns: 'written', dropped messages, commands issued; or 'stale' and where the store stands.
@@ -25,8 +25,15 @@ local stands = call('HGET', position, 'next') or '-'
 if stands ~= begins then
   return {'stale', stands}
 end
-call('HSET', position, 'next', ends, 'marks', marks)
-call('DEL', seen)
+-- A full server refuses a script only at its first write, and only if that command can allocate. So a batch that adds
+-- no message begins with a deletion and always passes; any other is refused before it has changed anything.
+if take() == '0' then
+  call('DEL', seen)
+  call('HSET', position, 'next', ends, 'marks', marks)
+else
+  call('HSET', position, 'next', ends, 'marks', marks)
+  call('DEL', seen)
+end
 for _ = 1, tonumber(take()) do
   local client = take()
   call('HSET', seen, client, take())

@@ -37,6 +37,7 @@ class StatisticsStore:
         """Open it; see `LogDatabase`."""
         self._database = LogDatabase(url, files("stores.historical.migrations"), _MIGRATION_LOCK, POSITIONS)
         self.positions = self._database.positions
+        self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close
 
     def write(

@@ -20,6 +20,8 @@ from stores.messages.tables import MESSAGES, POSITIONS, TOPICS
 _MIGRATION_LOCK = 0x51_3E  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
 _NAMES_AT_ONCE = 500
 """Values in one statement; databases have limits of some thousands."""
+_PREFIX_LENGTH = 1_000
+"""Characters of a filter that the database compares; SQLite rejects patterns above 50,000 bytes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +83,7 @@ class MessageStore:
         """Open it; see `LogDatabase`."""
         self._database = LogDatabase(url, files("stores.messages.migrations"), _MIGRATION_LOCK, POSITIONS)
         self.positions = self._database.positions
+        self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close
 
     def write(
@@ -177,7 +180,7 @@ def _topics(connection: Connection, filter: str) -> dict[int, str]:
     if literal == filter:
         topics = topics.where(TOPICS.c.topic == filter)
     elif literal:
-        topics = topics.where(TOPICS.c.topic.startswith(literal, autoescape=True))
+        topics = topics.where(TOPICS.c.topic.startswith(literal[:_PREFIX_LENGTH], autoescape=True))
     return {row.id: row.topic for row in connection.execute(topics) if matches(filter, row.topic)}
 
 

@@ -13,7 +13,7 @@ TOPICS = Table(
     "message_topic",
     METADATA,
     Column("id", BigInteger().with_variant(Integer, "sqlite"), primary_key=True, autoincrement=True),
-    Column("topic", Text, nullable=False, unique=True),
+    Column("topic", Text, nullable=False, unique=True),  # on PostgreSQL by a hash index, for any length
     Column("last_offset", BigInteger, nullable=False),
 )
 """An MQTT topic, and the offset of its newest message; it stays when the message goes, so offsets go on."""

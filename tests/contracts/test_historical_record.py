@@ -38,3 +38,9 @@ def test_golden_bytes() -> None:
 def test_other_forms_are_refused(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         historical_record.decode(key, value)
+
+
+@pytest.mark.parametrize(("node", "counter"), [("n" * 1_025, "c"), ("n", "ä" * 513)], ids=["node", "counter"])
+def test_a_name_too_long_for_an_index_is_rejected(node, counter):
+    with pytest.raises(RecordError):
+        historical_record.decode(*historical_record.encode(HistoricalRecord(node, 1, {counter: 1})))

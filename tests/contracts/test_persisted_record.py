@@ -26,7 +26,7 @@ def test_a_message_keeps_its_value_and_headers() -> None:
     assert message.value == b""
 
 
-@given(st.sampled_from([EventKind.ACKED, EventKind.RECEIVED]), st.lists(st.integers(0, 2**63)))
+@given(st.sampled_from([EventKind.ACKED, EventKind.RECEIVED]), st.lists(st.integers(0, 2**63 - 1)))
 def test_events_round_trip(kind: EventKind, offsets: list[int]) -> None:
     assert decode(8, b"c", *encode_event(kind, offsets)) == Event(8, "c", kind, tuple(offsets))
 
@@ -67,3 +67,8 @@ def test_what_is_neither_is_refused(
 
 def test_packet_ids_follow_from_the_offset() -> None:
     assert [packet_id(offset) for offset in (0, 1, 65_534, 65_535, 10 * 65_535 + 6)] == [1, 2, 65_535, 1, 7]
+
+
+def test_an_offset_that_no_store_can_hold_is_rejected():
+    with pytest.raises(RecordError):
+        decode(1, b"c", *encode_event(EventKind.RECEIVED, [1 << 63]))

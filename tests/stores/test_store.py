@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import threading
 from collections.abc import Callable
 
@@ -49,6 +50,25 @@ class TestStore:
             write(store, message(place))
         assert offsets(store) == places
         assert packet_id(places[1]) > packet_id(places[2])
+
+    def test_the_longest_client_ids(self, store: Store) -> None:
+        one, other = (random.Random(0).randbytes(32_767).hex() + last for last in "ab")
+        write(store, message(0, one), message(1, one), message(2, one), message(3, other))
+        write(store, acked(4, 0, client_id=one), received(5, 1, client_id=one))
+        assert (offsets(store, one), offsets(store, other)) == ([2], [3])
+        assert store.waiting(0, one) == WaitingCounts(1, 1, 6)
+        assert list(split_repeats(store.partition_position(0).repeats)[1]) == [other]
+        write(store, cleared(6, one))
+        assert store.counts() == StoreCounts(1, 1, 0)
+
+    def test_releasing_deletes_ahead_of_the_position(self, store: Store) -> None:
+        write(store, message(0), message(1), message(2, "b"))
+        position = store.partition_position(0)
+        batch = batch_for(store, message(3), acked(4, 0), cleared(5, "b"), received(6, 1))
+        store.release(0, batch.clients)
+        assert (offsets(store), offsets(store, "b"), store.partition_position(0)) == ([1], [], position)
+        store.write(0, batch)
+        assert (offsets(store), store.backlog(0, "a").received) == ([3], {1})
 
     def test_acknowledged_messages_go(self, store: Store) -> None:
         write(store, message(0), message(1), message(2))

@@ -1,0 +1,128 @@
+"""PostgreSQL's limits: the size of an index entry, and peers that stop responding."""
+
+import os
+import random
+import signal
+from contextlib import closing, contextmanager
+from importlib.resources import files
+
+import psycopg
+import pytest
+from alembic import command
+from alembic.config import Config
+from sqlalchemy import create_engine, text
+
+from contracts.persisted_log import Repeats
+from stores import StoreUnavailableError, open_store, sql_engine
+from stores.messages import ArrivedMessage, MessageRange, MessageStore
+from tests.stores.rows import acked, message, offsets, write
+from tests.stores.servers import running
+
+INCOMPRESSIBLE = random.Random(0).randbytes(30_000).hex()
+COMPRESSIBLE = "ä" * 3_000
+"""Too long for a key, yet accepted by the first schema, because PostgreSQL compresses index entries."""
+
+
+@pytest.fixture(scope="module")
+def postgresql():
+    with running("postgresql") as server:
+        yield server
+
+
+@pytest.fixture
+def url(postgresql):
+    return postgresql.fresh()["url"]
+
+
+@pytest.fixture(params=["postgresql", "sqlite"])
+def any_url(request, tmp_path):
+    return f"sqlite:///{tmp_path}/db" if request.param == "sqlite" else request.getfixturevalue("url")
+
+
+@contextmanager
+def first_schema(url, migrations):
+    engine, config = create_engine(sql_engine.parse_url(url)), Config()
+    config.set_main_option("script_location", str(files(migrations)))
+    with engine.begin() as connection:
+        config.attributes["connection"] = connection
+        command.upgrade(config, "0001")
+        yield lambda statement, **values: connection.execute(text(statement), values)
+    engine.dispose()
+
+
+def test_sessions_of_the_first_schema_open_whole(any_url):
+    clients = ("short", "x" * 1_024, COMPRESSIBLE)
+    with first_schema(any_url, "stores.migrations") as execute:
+        execute("INSERT INTO persisted_position VALUES (0, 9, :marks, 0)", marks='{"0":5}')
+        for client in clients:
+            execute("INSERT INTO persisted_seen VALUES (0, :id, :seen)", id=client, seen='{"0":[""]}')
+            execute("INSERT INTO persisted_message VALUES (0, :id, 3, 0, '[]', :v)", id=client, v=b"v")
+            execute("INSERT INTO persisted_received VALUES (0, :id, 2)", id=client)
+    with closing(open_store(any_url, clock=lambda: 0)) as store:
+        for number, client in enumerate(clients):
+            backlog = store.backlog(0, client)
+            assert ([one.value for one in backlog.messages], backlog.received) == ([b"v"], {2})
+            assert Repeats.from_json(backlog.position.repeats).is_repeat(0, 5, client, "f")
+            write(store, acked(9 + number, 2, 3, client_id=client))
+        assert store.counts().messages == 0
+
+
+def test_a_message_store_of_the_first_schema_accepts_the_longest_topics(any_url):
+    with first_schema(any_url, "stores.messages.migrations") as execute:
+        execute("INSERT INTO message_topic (topic, last_offset) VALUES ('old', 7)")
+    topics = ["old", f"{INCOMPRESSIBLE}/a", f"{INCOMPRESSIBLE}/b"]
+    arrived = [ArrivedMessage(at, at, topic, INCOMPRESSIBLE, 1, [], b"") for at, topic in enumerate(topics)]
+    with closing(MessageStore(any_url)) as store:
+        store.write(0, None, 3, arrived)
+        store.write(1, None, 3, arrived)
+        assert [store.last_offset(topic) for topic in topics] == [9, 2, 2]
+        assert {one.topic for one in store.find(MessageRange(f"{INCOMPRESSIBLE}/+"))} == set(topics[1:])
+
+
+@contextmanager
+def frozen_backends(url):
+    """Freeze the server processes of this database's open connections."""
+    others = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+    with psycopg.connect(url) as connection:
+        pids = [pid for (pid,) in connection.execute(others + " AND backend_type = 'client backend'")]
+    assert pids
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+def test_an_unresponsive_connection_is_replaced(url):
+    with closing(open_store(f"{url}&socket_timeout=2")) as store:
+        write(store, message(0))
+        with frozen_backends(url):
+            assert offsets(store) == [0]
+
+
+def test_a_transaction_fails_when_the_server_stops_responding(url):
+    with closing(MessageStore(f"{url}&socket_timeout=2")) as store:
+
+        def freeze(connection):
+            with frozen_backends(url):
+                connection.execute(text("SELECT 1"))
+
+        with pytest.raises(StoreUnavailableError, match="has not responded for 2 s"):
+            store._database.advance(0, None, 1, freeze)
+        assert store.positions([0]) == {0: None}
+
+
+def test_maintenance_may_outlast_the_timeout(url):
+    with closing(MessageStore(f"{url}&socket_timeout=1")) as store, store._database.writing() as connection:
+        assert connection.scalar(text("SELECT 7 FROM pg_sleep(1.5)")) == 7
+
+
+def test_a_database_that_is_not_utf8_is_reported(url):
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute("CREATE DATABASE latin ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0")
+    with closing(open_store(url)) as store:
+        assert store.misconfiguration() is None
+    with closing(open_store(f"{url}&dbname=latin")) as store:
+        assert "LATIN1" in store.misconfiguration()

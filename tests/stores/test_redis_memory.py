@@ -1,0 +1,59 @@
+"""A Redis that has reached `maxmemory`, or that would evict keys there."""
+
+from contextlib import closing
+from unittest.mock import Mock
+
+import pytest
+import redis
+
+from stores import StoreFullError, open_store
+from tests.stores.rows import acked, message, offsets, received, write
+from tests.stores.servers import PASSWORD, running
+
+
+@pytest.fixture(params=["redis", "cluster"])
+def opened(request):
+    with (
+        running(request.param) as server,
+        closing(open_store(**server.fresh())) as store,
+        redis.Redis("127.0.0.1", server.port, password=PASSWORD) as client,
+    ):
+        yield store, client.config_set
+
+
+def test_a_full_server_is_readable_and_accepts_acknowledgements(opened):
+    store, configure = opened
+    write(store, message(0), message(1), message(2))
+    configure("maxmemory", 1)
+    write(store, acked(3, 0), received(4, 1))
+    before = store.backlog(0, "a")
+    assert (offsets(store), before.received) == ([2], {1})
+    with pytest.raises(StoreFullError, match="raise maxmemory"):
+        write(store, acked(5, 2), message(6))
+    assert store.backlog(0, "a") == before
+
+
+def test_reading_works_when_multi_is_refused(opened, monkeypatch):
+    """A full Redis 7 refuses it; the Valkey that runs here does not."""
+    store, _ = opened
+    client = 'ä"\U0001f600'
+    write(store, message(0, client), message(1, client, b"\xff\0"), received(2, 0, client_id=client))
+
+    def read():
+        return [(store.partition_position(number), store.backlog(number, client)) for number in (0, 1)]
+
+    expected = read()
+    monkeypatch.setattr(
+        store._client, "pipeline", lambda **_: Mock(execute=Mock(side_effect=redis.OutOfMemoryError))
+    )
+    assert read() == expected
+
+
+def test_an_eviction_policy_is_reported(opened):
+    store, configure = opened
+    configure("maxmemory-policy", "volatile-lru")
+    assert store.misconfiguration() is None, "nothing is evicted without a limit"
+    configure("maxmemory", "1gb")
+    assert "volatile-lru" in store.misconfiguration()
+    configure("maxmemory-policy", "noeviction")
+    assert store.misconfiguration() is None
