@@ -13,12 +13,11 @@ from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import TraceSwitch
 from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer, new_producer
+from kafkaio.batches import follow
+from kafkaio.clients import new_producer
+from kafkaio.offsets import Offsets
 
 SECONDS_TO_ANSWER = 15.0
-_POLL_SECONDS = 0.2
-_LATEST = -1
-"""As a time: what Kafka takes for its latest."""
 
 
 class Trace:
@@ -34,15 +33,12 @@ class Trace:
         self._kafka, self._topics = kafka, topics
         self._client_id, self._filter = client_id, filter
         self._until = 0.0
-        self._consumer = new_consumer(kafka)
-        place = TopicPartition(topics.trace_steps, 0, _LATEST)
         try:
-            [found] = self._consumer.offsets_for_times([place], timeout=SECONDS_TO_ANSWER)
+            with Offsets(kafka, timeout=SECONDS_TO_ANSWER) as offsets:
+                end = offsets.ends(topics.trace_steps)[0]
         except KafkaException as error:
             raise self._failed(error) from None
-        if found.error is not None:
-            raise self._failed(KafkaException(found.error))
-        self._consumer.assign([found])
+        self._records = follow(kafka, TopicPartition(topics.trace_steps, 0, end))
 
     def begin(self, seconds: float) -> None:
         """Switch it on, for so long.
@@ -56,12 +52,10 @@ class Trace:
     def steps(self) -> Iterator[dict[str, Any] | None]:
         """Its steps as they come, and None now and then, until its time is over."""
         while time.time() < self._until:
-            message = self._consumer.poll(min(_POLL_SECONDS, max(self._until - time.time(), 0.0)))
+            message = next(self._records)
             if message is None:
                 yield None
                 continue
-            if message.error() is not None:
-                continue  # librdkafka goes on by itself
             try:
                 step = trace_record.decode_step(message.value())
             except RecordError:
@@ -78,7 +72,7 @@ class Trace:
         try:
             self._switch(0)
         finally:
-            self._consumer.close()
+            self._records.close()
 
     def _switch(self, until_ms: int) -> None:
         key, value = trace_record.encode_switch(TraceSwitch(self.id, self._client_id, self._filter, until_ms))

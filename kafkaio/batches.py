@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import cast
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from kafkaio.clients import new_consumer
+from kafkaio.connection import Kafka
 from kafkaio.offsets import Partition
 
 READER_SETTINGS: dict[str, str | int | float | bool] = {
@@ -77,3 +80,15 @@ def last_per_key(batches: Iterable[list[Message]]) -> list[Message]:
     for records in batches:
         latest.update(zip(map(Message.key, records), records, strict=True))  # no bytecode per record
     return sorted(latest.values(), key=offset_of)
+
+
+def follow(kafka: Kafka, start: TopicPartition) -> Generator[Message | None, None, None]:
+    """A partition's records in the caller's thread, without end; None while idle, to let it check a deadline.
+
+    Close the generator to disconnect.
+    """
+    with closing(new_consumer(kafka, READER_SETTINGS)) as consumer:
+        consumer.assign([start])
+        while True:
+            batch = poll_batch(consumer, size=100, seconds=0.2)
+            yield from batch.records if batch and batch.records else [None]

@@ -2,6 +2,7 @@
 
 KafkaIOError
 ├── KafkaConfigError      the client properties cannot be used
+├── OffsetsRewoundError   a partition ends before an offset that was already used
 ├── KafkaAccessError      the TLS handshake, authentication or authorization failed
 └── KafkaNotReadyError    Kafka is unreachable, or a topic is missing
 """
@@ -13,6 +14,10 @@ class KafkaIOError(Exception):
 
 class KafkaConfigError(KafkaIOError):
     """The client properties cannot be used."""
+
+
+class OffsetsRewoundError(KafkaIOError):
+    """A partition ends before an offset that was already used."""
 
 
 class KafkaAccessError(KafkaIOError):

@@ -9,7 +9,7 @@ from typing import Self, TypeVar
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from kafkaio.clients import new_consumer
+from kafkaio.clients import START_TIMEOUT, new_consumer
 from kafkaio.connection import Kafka
 from kafkaio.errors import KafkaNotReadyError
 
@@ -25,7 +25,6 @@ _ATTEMPT = 1.0  # seconds; a request to a frozen leader is never redirected, so 
 _SLOW_ATTEMPT = 5.0  # seconds, once short attempts have kept failing: the link may just be slow
 _BACKOFF = 0.1  # seconds between attempts
 _FAILURES_PER_CLIENT = 20  # outlasts an election if attempts time out; 2 s if they are rejected at once
-_STARTUP = 30.0  # seconds
 _DENIED = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError._AUTHENTICATION)
 
 
@@ -175,7 +174,7 @@ def first_ends(kafka: Kafka, topic: str, partitions: int) -> dict[int, int]:
     Raises:
         KafkaNotReadyError: Kafka did not answer within 30 s.
     """
-    with Offsets(kafka, timeout=_STARTUP) as offsets:
+    with Offsets(kafka, timeout=START_TIMEOUT) as offsets:
         try:
             return offsets.ends(topic, partitions)
         except KafkaException as error:

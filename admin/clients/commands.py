@@ -1,14 +1,12 @@
-"""Commands to the owners of sessions: written into the sessions' own log, answered in a topic of the administration.
-
-Each reads with a Kafka client of its own: there are few, and none believes what was so before Kafka was started anew.
-"""
+"""Commands to the owners of sessions: written into the sessions' own log, answered in a topic of the administration."""
 
 from __future__ import annotations
 
 import threading
 import time
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import closing
 from typing import Protocol
 
 from admin.clients.errors import NobodyAnswersError, NotReadyError
@@ -18,17 +16,14 @@ from contracts.command_answer import CommandAnswer
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import CommandGiven, Subscription
-from edge.gateway.sessions.requests import from_end
-from kafkaio import Consumer, Kafka, KafkaException
-from kafkaio.clients import new_consumer
+from kafkaio import Kafka, KafkaException, Message
+from kafkaio.batches import follow
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.offsets import end_offsets
+from kafkaio.offsets import Offsets, from_end
 from kafkaio.topics import create_topics
 
 PATIENCE = 15.0
 """Seconds for a command to be answered: a gateway that takes over another's sessions needs about ten."""
-_STEP = 0.5  # seconds that a poll may wait
-_ANSWER = 10.0  # seconds for Kafka to tell something
 
 
 class Commanding(Protocol):
@@ -71,14 +66,10 @@ class Commands:
         given = CommandGiven(uuid.uuid4().hex, action, tuple(subscriptions), tuple(filters))
         try:
             self._ensure_topic()
-            answers = new_consumer(self._kafka)
-            try:
-                answers.assign([from_end(self._kafka, self._topics.command_answers)])
-                key = client_id.encode()
-                self._writer.write(self._topics.session_requests, key, session_event.encode(given))
+            start = from_end(self._kafka, self._topics.command_answers)
+            self._writer.write(self._topics.session_requests, client_id.encode(), session_event.encode(given))
+            with closing(follow(self._kafka, start)) as answers:
                 return self._await(answers, given.command)
-            finally:
-                answers.close()
         except (KafkaException, KafkaNotReadyError) as error:
             raise NotReadyError(f"Kafka at {self._kafka} does not take commands: {error}") from error
 
@@ -88,16 +79,12 @@ class Commands:
         Raises:
             NotReadyError: Kafka does not tell.
         """
-        topic = self._topics.publishes
-        consumer = new_consumer(self._kafka)
         try:
-            count = len(consumer.list_topics(topic, timeout=_ANSWER).topics[topic].partitions)
-            ends = end_offsets(consumer, topic, count, _ANSWER)
+            with Offsets(self._kafka) as offsets:
+                ends = offsets.ends(self._topics.publishes)
         except KafkaException as error:
             raise NotReadyError(f"Kafka at {self._kafka} does not answer: {error}") from error
-        finally:
-            consumer.close()
-        return tuple(ends[partition] - 1 for partition in range(count))
+        return tuple(ends[partition] - 1 for partition in sorted(ends))
 
     def _ensure_topic(self) -> None:
         with self._lock:
@@ -105,11 +92,11 @@ class Commands:
                 create_topics(self._kafka, [self._topics.of_commands()])
                 self._has_topic = True
 
-    def _await(self, answers: Consumer, command: str) -> CommandAnswer:
+    def _await(self, answers: Iterator[Message | None], command: str) -> CommandAnswer:
         until = time.monotonic() + PATIENCE
         while time.monotonic() < until:
-            message = answers.poll(_STEP)
-            if message is None or message.error() is not None:
+            message = next(answers)
+            if message is None:
                 continue
             try:
                 answer = command_answer.decode(message.key(), message.value())

@@ -13,10 +13,11 @@ from dataclasses import dataclass
 from typing import Protocol, cast
 
 from contracts.errors import RecordError
-from kafkaio import Consumer, Kafka, KafkaError, KafkaException, Message, TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.batches import Batch
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.offsets import end_offsets
+from kafkaio.offsets import Offsets
+from kafkaio.reader import LogReader
 from kafkaio.records import position_of, record_headers
 from kafkaio.topics import partition_count
 
@@ -26,7 +27,6 @@ LOADING, UP, UNREACHABLE = "loading", "up", "unreachable"
 """How a view may stand."""
 
 _BATCH = 500  # records that are taken under the lock at a time: some 10 ms, for which who asks has to wait
-_IDLE = 0.5  # seconds that a poll may wait; only looking and stopping depend on it
 _LOOK = 1.0  # seconds between looks at the ends of the topics
 _ANSWER = 3.0  # seconds for Kafka to tell them
 _SILENT = 6.0  # seconds without an answer after which Kafka is said to be gone
@@ -94,7 +94,7 @@ class Following:
         self._read = 0
         self._began_at = time.monotonic()
         self._answered_at: float | None = None
-        self._trouble = ""
+        self._trouble = self._reader_failure = ""
         self._loaded_in_ms: int | None = None
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="view", daemon=True)
@@ -118,6 +118,8 @@ class Following:
             if silent > _SILENT or (self._answered_at is None and self._trouble):
                 state = UNREACHABLE
                 detail = self._trouble or f"Kafka at {self._kafka} has not answered for {silent:.0f} s"
+            elif self._reader_failure:
+                state, detail = UNREACHABLE, self._reader_failure
             elif self._loaded_in_ms is None:
                 state = LOADING
                 detail = f"the cluster is still being read: {self._read} records, {behind} to go"
@@ -135,50 +137,34 @@ class Following:
             try:
                 self._follow()
             except (KafkaException, KafkaNotReadyError) as error:
-                trouble = error.args[0].str() if isinstance(error, KafkaException) else str(error)
-                if trouble != self._trouble:
-                    log.warning("the cluster is not to be seen: %s", trouble)
-                with self._changed:
-                    self._trouble = trouble
-                    self._changed.notify_all()
-                self._stopping.wait(_AGAIN)
+                self._report(error.args[0].str() if isinstance(error, KafkaException) else str(error))
+            self._stopping.wait(_AGAIN)
+
+    def _report(self, trouble: str) -> None:
+        if trouble != self._trouble:
+            log.warning("Cannot read the cluster's state; retrying: %s", trouble)
+        with self._changed:
+            self._trouble = trouble
+            self._changed.notify_all()
 
     def _follow(self) -> None:
-        counts = {topic: partition_count(self._kafka, topic) for topic in self._views}
-        consumer = new_consumer(self._kafka, {"enable.partition.eof": True}, logged=True)
-        asking = new_consumer(self._kafka)
+        """Run a reader and watch the end offsets, until the reader fails or the view stops."""
+        partitions = [
+            (topic, number) for topic in self._views for number in range(partition_count(self._kafka, topic))
+        ]
+        reader = LogReader(self._kafka, "view", self._take, with_ends=True, batch_size=_BATCH)
+        reader.start(TopicPartition(*one, self._positions.get(one, 0)) for one in partitions)
         try:
-            consumer.assign(
-                [
-                    TopicPartition(topic, partition, self._positions.get((topic, partition), 0))
-                    for topic, count in counts.items()
-                    for partition in range(count)
-                ]
-            )
-            look_at = 0.0
-            while not self._stopping.is_set():
-                if time.monotonic() >= look_at:
-                    self._look(asking, counts)
-                    look_at = time.monotonic() + _LOOK
-                first = consumer.poll(_IDLE)
-                if first is not None:
-                    self._take([first, *consumer.consume(_BATCH, 0)])
+            with Offsets(self._kafka, timeout=_ANSWER, is_cancelled=self._stopping.is_set) as offsets:
+                while not self._stopping.is_set() and reader.failure is None:
+                    self._note_ends(offsets.ends_of(partitions))
+                    self._stopping.wait(_LOOK)
         finally:
-            consumer.close()
-            asking.close()
+            reader.stop()
+            if reader.failure is not None:
+                self._reader_failure = f"The view's reader failed and is restarting: {reader.failure}"
 
-    def _look(self, consumer: Consumer, counts: Mapping[str, int]) -> None:
-        """Ask where the topics end.
-
-        Raises:
-            KafkaException: Kafka does not tell; who comes back begins with new clients, for one that has seen Kafka
-                go may believe for long what it knew before.
-        """
-        ends = {
-            (topic, partition): end
-            for topic, count in counts.items()
-            for partition, end in end_offsets(consumer, topic, count, _ANSWER).items()
-        }
+    def _note_ends(self, ends: dict[tuple[str, int], int]) -> None:
         with self._changed:
             self._ends, self._answered_at, self._trouble = ends, time.monotonic(), ""
             if self._first_ends is None:
@@ -186,19 +172,11 @@ class Following:
             self._note_loaded()
             self._changed.notify_all()
 
-    def _take(self, batch: list[Message]) -> None:
+    def _take(self, batch: Batch) -> None:
         with self._changed:
-            for message in batch:
+            for message in batch.records:
                 topic = cast(str, message.topic())
-                error = message.error()
-                if error is not None and error.code() != KafkaError._PARTITION_EOF:
-                    log.warning("the view of the cluster: %s", error)  # librdkafka goes on by itself
-                    continue
                 partition, offset = position_of(message)
-                if error is not None:
-                    self._positions[topic, partition] = offset  # the end: also past what holds no record
-                    continue
-                self._positions[topic, partition] = offset + 1
                 self._read += 1
                 entry = Entry(
                     partition, offset, message.timestamp()[1], message.key(), message.value(), record_headers(message)
@@ -207,6 +185,8 @@ class Following:
                     self._views[topic](entry)
                 except RecordError as wrong:
                     log.warning("record %d:%d of %s is skipped: %s", partition, offset, topic, wrong)
+            self._positions.update(batch.positions())
+            self._reader_failure = ""
             self._note_loaded()
             self._changed.notify_all()
 

@@ -10,9 +10,8 @@ from contracts import retained_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
-from edge.gateway.delayed.fetching import Fetching
-from edge.gateway.state_reading import StaleStateError
 from kafkaio import Kafka, KafkaException
+from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
 
 
@@ -36,13 +35,11 @@ class Payloads:
             NotReadyError: Kafka does not answer.
             NotFoundError: It stands there no more: it was replaced at this very moment.
         """
-        fetching = Fetching(self._kafka, self._topic)
         try:
-            found = fetching.fetch(place.partition, [place.offset])
-        except (KafkaException, StaleStateError) as error:
+            with RangeReader(self._kafka, timeout=10.0) as ranges:
+                found = ranges.at(self._topic, place.partition, [place.offset])
+        except KafkaException as error:
             raise NotReadyError(f"Kafka at {self._kafka} does not answer: {error}") from error
-        finally:
-            fetching.close()
         try:
             message = found[place.offset]
             record = retained_record.decode(message.key(), message.value(), record_headers(message)).record

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 import uuid
+from contextlib import closing
 from typing import Protocol
 
 from admin.clients.commands import PATIENCE
@@ -24,11 +25,9 @@ from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
 from edge.gateway.system_topics.values import SYSTEM_PREFIX
 from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio.batches import follow
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import partition_count
-
-_STEP = 0.5  # seconds that a poll may wait
 
 
 class Publishing(Protocol):
@@ -100,18 +99,12 @@ class Publisher:
 
     def _await_published(self, key: bytes, partition: int, offset: int) -> None:
         """Wait until a message's tombstone is committed: so is the message, in the same transaction."""
-        consumer = new_consumer(self._kafka)
-        try:
-            consumer.assign([TopicPartition(self._topic, partition, offset + 1)])
-            until = time.monotonic() + PATIENCE
+        until = time.monotonic() + PATIENCE
+        with closing(follow(self._kafka, TopicPartition(self._topic, partition, offset + 1))) as records:
             while time.monotonic() < until:
-                message = consumer.poll(_STEP)
-                if message is None or message.error() is not None:
-                    continue
-                if message.key() == key and message.value() is None:
+                message = next(records)
+                if message is not None and message.key() == key and message.value() is None:
                     return
-        finally:
-            consumer.close()
         raise NobodyAnswersError(
             f"Kafka has the message, but no gateway has published it within {PATIENCE:.0f} s: see that gateways run; "
             "the first that does will publish it"

@@ -11,10 +11,8 @@ from admin.clients.sessions import ApplicationPlace
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
-from edge.gateway.state_reading import log_end
 from kafkaio import Kafka, KafkaException
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.topics import partition_count
+from kafkaio.offsets import Offsets
 from stores.errors import StoreUnavailableError
 from stores.port import Store
 
@@ -58,7 +56,8 @@ class Waiting:
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, open_store: Callable[[], Store] | None) -> None:
         """Args: `open_store` opens the store when it is first asked; None: nobody said which it is."""
-        self._kafka, self._topics = kafka, topics
+        self._topics = topics
+        self._offsets = Offsets(kafka, committed=False, timeout=5.0)
         self._open = open_store
         self._store: Store | None = None
         self._lock = threading.Lock()
@@ -70,11 +69,11 @@ class Waiting:
                 None, None, None, "start `sluicemq admin` with --store (SLUICEMQ_STORE) to see what is stored"
             )
         try:
-            partitions = partition_count(self._kafka, self._topics.persisted)
+            partitions = self._offsets.partition_count(self._topics.persisted)
             partition = partition_of(encode_key(client_id), partitions)
             waiting = self._opened().waiting(partition, client_id)
-            end = log_end(self._kafka, self._topics.persisted, partition)
-        except (StoreUnavailableError, KafkaException, KafkaNotReadyError) as error:
+            end = self._offsets.end(self._topics.persisted, partition)
+        except (StoreUnavailableError, KafkaException) as error:
             return DeviceMessages(None, None, None, str(error))
         behind = max(0, end - (waiting.next_offset or 0))
         return DeviceMessages(waiting.messages, waiting.received, behind)
@@ -85,13 +84,14 @@ class Waiting:
         if place is None:
             return ApplicationMessages(topic, None, "it has not told yet how far it is")
         try:
-            end = log_end(self._kafka, topic, 0)
+            end = self._offsets.end(topic, 0)
         except KafkaException as error:
             return ApplicationMessages(topic, None, str(error))
         return ApplicationMessages(topic, max(0, end - place.floor - place.done_above))
 
     def close(self) -> None:
-        """Let go of the store."""
+        """Disconnect from Kafka and the store."""
+        self._offsets.close()
         with self._lock:
             if self._store is not None:
                 self._store.close()

@@ -14,14 +14,13 @@ from edge.gateway.connection import Connection, Outbox
 from edge.gateway.counters import Counters
 from edge.gateway.fanout import Fanout
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.log_reader import LogReader
 from edge.gateway.metrics.signs import Signs
 from edge.gateway.node_life import NodeLife
 from edge.gateway.reception import Reception
 from edge.gateway.retained.retention import Retention
 from edge.gateway.self_report import SelfReport
 from edge.gateway.session_delivery import SessionDelivery
-from edge.gateway.sessions.requests import Requests, from_end
+from edge.gateway.sessions.requests import Requests
 from edge.gateway.shares.view import ShareView
 from edge.gateway.subscription_log import SubscriptionTail
 from edge.gateway.tracing.tracer import Tracer
@@ -29,7 +28,8 @@ from edge.gateway.tracing.tracing import Tracing
 from edge.gateway.way_in import Views, WayIn
 from kafkaio.clients import START_TIMEOUT
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.offsets import first_ends
+from kafkaio.offsets import from_end
+from kafkaio.reader import LogReader
 from kafkaio.topics import partition_count
 
 if TYPE_CHECKING:
@@ -127,8 +127,13 @@ class Gateway:
         )  # fmt: skip
         # No client of an earlier life is here any more; what comes after this moment is read, whenever that may be.
         names = life.topics.downlink(life.node), life.topics.share_downlink(life.node)
-        downlinks = [from_end(life.kafka, name) for name in names]
-        self._downlink = LogReader(life.kafka, "downlink", downlinks, self._fanout.take)
+        self._downlink_starts = [from_end(life.kafka, name) for name in names]
+        self._downlink = LogReader(
+            life.kafka,
+            "downlink",
+            lambda batch: self._fanout.take(batch.records),
+            loop=asyncio.get_running_loop(),
+        )
 
     async def start(self) -> tuple[str, int]:
         """Catch up with the subscription log, join the owners, then listen; prints LISTENING with the addresses.
@@ -147,7 +152,7 @@ class Gateway:
         buried = asyncio.Event()
         self._delivery.subscribing.bury(self._tail.leftovers(), buried.set)
         await buried.wait()  # before an owner may give the clients of this node's earlier life to others
-        self._downlink.start()
+        self._downlink.start(self._downlink_starts)
         if self._delivery.persistence:
             self._delivery.persistence.start()
         self._requests.start(self.sessions)
@@ -167,13 +172,9 @@ class Gateway:
 
     async def _caught_up(self) -> None:
         """Read the logs that a gateway has to know, as far as they reach now."""
-        kafka, topics = self.config.connection, self.config.topics
-        for tail, topic in ((self._tail, topics.subscriptions), (self._retention.tail, topics.retained)):
-            ends = first_ends(kafka, topic, partition_count(kafka, topic))
-            reached = asyncio.Event()
+        for tail in (self._tail, self._retention.tail):
+            await tail.load()
             tail.start()
-            tail.when_reached(ends, reached.set)
-            await reached.wait()
 
     async def stop(self) -> None:
         """Take no more clients, send the ones here away, and end what belongs to them in Kafka."""

@@ -25,7 +25,6 @@ from contracts.publish_record import (
 )
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import will_header
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.fresh_routes import FreshRoutes
@@ -37,6 +36,7 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
 from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)

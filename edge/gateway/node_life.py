@@ -5,7 +5,6 @@ from __future__ import annotations
 import uuid
 
 from contracts.kafka_topics import parse_topic_properties
-from edge.gateway.appender import Appender
 from edge.gateway.config import GatewayConfig
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
@@ -15,6 +14,7 @@ from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.sessions.membership import member_name
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.source_marks import SourceMarks
+from kafkaio.appender import Appender
 from kafkaio.topics import create_topics, partition_count
 
 

@@ -8,10 +8,10 @@ from collections.abc import Callable
 
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
-from edge.gateway.appender import Appender
 from edge.gateway.fresh_routes import FreshRoutes
 from edge.gateway.router_view import RouterView
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender
 from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)

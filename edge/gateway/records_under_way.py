@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from edge.gateway.appender import Durable
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Durable
 
 
 class RecordsUnderWay:

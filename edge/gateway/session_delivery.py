@@ -49,7 +49,7 @@ class SessionDelivery:
         if config.persistence_store is not None:
             store = open_store(config.persistence_store, prefix=config.topic_prefix)
             self.persistence = Persistence(
-                kafka, topics, store, life.appender, life.counters, life.local, life.marks, life.sources,
+                kafka, topics, store, life.appender, life.counters, life.local, life.marks,
                 config.max_queued, config.max_queued_bytes, retention.keep_found,
             )  # fmt: skip
         bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)

@@ -16,7 +16,6 @@ from contracts.session_event import APPLICATION, Granted, SessionEvent, Subscrib
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from contracts.topics import is_exclusive
-from edge.gateway.appender import Appender, Durable
 from edge.gateway.application_shares.shares import ApplicationShares
 from edge.gateway.application_shares.turns import Refused
 from edge.gateway.connection import Connection
@@ -34,6 +33,7 @@ from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender, Durable
 
 log = logging.getLogger(__name__)
 
@@ -374,14 +374,7 @@ class Subscribing:
         key = subscription_record.encode_key(client_id, filter)
         partition = subscription_partition(filter, self._partitions)
         durable = self._under_way.begin(client_id, durable)
-
-        def append() -> None:
-            try:
-                self._appender.append(self._topic, value, key, [], durable, partition)
-            except BufferError:
-                self._appender.when_room(append)
-
-        append()
+        self._appender.enqueue(self._topic, value, key, [], durable, partition)
 
 
 def _unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:

@@ -9,25 +9,42 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 
 from contracts import subscription_record
 from contracts.errors import RecordError
 from contracts.route_table import routes_of
 from contracts.subscription_record import NODE_KIND
+from contracts.topics import EXCLUSIVE_PREFIX
 from edge.gateway.counters import Counters
 from edge.gateway.exclusive.claims import ExclusiveClaims
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.log_barrier import Positions
-from edge.gateway.log_reader import LogReader
 from edge.gateway.shares.groups import ShareGroups
-from kafkaio import Kafka, Message, TopicPartition
+from kafkaio import Kafka, Message
+from kafkaio.batches import last_per_key, offset_of
 from kafkaio.records import position_of
+from kafkaio.tail import LogTail
 
 log = logging.getLogger(__name__)
 
 
-class SubscriptionTail:
+_CLAIM = subscription_record.encode_key("", EXCLUSIVE_PREFIX)
+
+
+def compact_subscriptions(batches: Iterable[list[Message]]) -> list[Message]:
+    """The last record of each subscription, but every record of an exclusive filter: their order decides its holder."""
+    claims: list[Message] = []
+
+    def collecting_claims() -> Iterator[list[Message]]:
+        for records in batches:
+            claims.extend(record for record in records if _CLAIM in (record.key() or b""))
+            yield records
+
+    others = [record for record in last_per_key(collecting_claims()) if _CLAIM not in (record.key() or b"")]
+    return sorted(others + claims, key=offset_of)
+
+
+class SubscriptionTail(LogTail):
     """Reads the subscription log from its beginning and keeps up with it."""
 
     def __init__(
@@ -52,46 +69,20 @@ class SubscriptionTail:
         self._fresh = fresh
         self._node = node
         self._counters = counters
-        self._positions = Positions(partitions)
         self._shares = ShareGroups() if shares is None else shares
         self._claims = ExclusiveClaims() if claims is None else claims
         self._ended = ended
         self._own: set[bytes] | None = set()
-        start = [TopicPartition(topic, partition, 0) for partition in range(partitions)]
-        self._reader = LogReader(kafka, "subscriptions", start, self._take, with_ends=True)
-
-    def start(self) -> None:
-        """Begin to read."""
-        self._reader.start()
-
-    def stop(self) -> None:
-        """Stop reading."""
-        self._reader.stop()
+        super().__init__(kafka, topic, dict.fromkeys(range(partitions), 0), self._take, compact_subscriptions)
 
     def leftovers(self) -> set[bytes]:
         """Keys of live subscriptions that an earlier life of this node left; ask once, when all of it has been read."""
         own, self._own = self._own or set(), None
         return own
 
-    @property
-    def positions(self) -> dict[int, int]:
-        """By partition, the offset before which everything has been read."""
-        return self._positions.next
-
-    def when_reached(self, ends: dict[int, int], reached: Callable[[], None]) -> None:
-        """Call back, once, when every partition has been read up to these offsets; at once if it has."""
-        self._positions.when_reached(ends, reached)
-
-    def _take(self, batch: list[Message]) -> None:
-        positions = self._positions.next
-        for message in batch:
-            partition, offset = position_of(message)
-            if message.error() is not None:
-                positions[partition] = offset  # the end: also past offsets that hold no record
-                continue
-            positions[partition] = offset + 1
-            self._read(partition, offset, message.key(), message.value())
-        self._positions.wake()
+    def _take(self, records: list[Message]) -> None:
+        for message in records:
+            self._read(*position_of(message), message.key(), message.value())
 
     def _read(self, partition: int, offset: int, key: bytes | None, value: bytes | None) -> None:
         if value is None:

@@ -11,7 +11,6 @@ from edge.gateway.delayed.delayed_messages import DelayedMessages
 from edge.gateway.delayed.timekeeper import TimekeeperSetting
 from edge.gateway.fresh_headers import FreshHeaders
 from edge.gateway.ingress import Held, Ingress
-from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.node_life import NodeLife
 from edge.gateway.persistence.exchanges import Exchanges
 from edge.gateway.probing import Probing
@@ -22,6 +21,7 @@ from edge.gateway.sessions.requests import Requests
 from edge.gateway.shares.view import ShareView
 from edge.gateway.subscription_log import SubscriptionTail
 from edge.mqtt.packets import Publish
+from kafkaio.barrier import LogBarrier
 
 Views = Callable[[Callable[[], bool]], ShareView]
 """How a thread has what this gateway knows of subscriptions brought up to date; given: whether it is to stop."""

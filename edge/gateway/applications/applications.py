@@ -10,7 +10,6 @@ from functools import partial
 from contracts.application_progress import Progress
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import ApplicationProgress, Granted, SessionEvent
-from edge.gateway.appender import Durable
 from edge.gateway.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.applications.readers import Readers
 from edge.gateway.applications.reporting import Reporting
@@ -23,6 +22,7 @@ from edge.gateway.persistence.sender import Sender
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.states import State
 from kafkaio import Kafka, KafkaException
+from kafkaio.appender import Durable
 from kafkaio.errors import KafkaNotReadyError
 
 log = logging.getLogger(__name__)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass
 from typing import Protocol
 
-from edge.gateway.applications.reader import SharedReader, Step
-from kafkaio import Kafka, Message
+from kafkaio import Kafka, Message, TopicPartition
+from kafkaio.batches import Batch
+from kafkaio.reader import Change, LogReader
 
 TOPICS_PER_READER = 500
 """A consumer has some five threads of its own. But each fetch names all its topics, so many of them cost Kafka time."""
@@ -28,10 +30,10 @@ class Taker(Protocol):
 
 @dataclass(slots=True)
 class _Entry:
-    reader: SharedReader
+    reader: LogReader
     taker: Taker
-    number: int
-    """Of the command that began it: what was read before that is not for this taker."""
+    version: int
+    """Of the change that added the topic; earlier batches are not for this taker."""
 
 
 class Readers:
@@ -40,7 +42,7 @@ class Readers:
     def __init__(self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER) -> None:
         self._kafka = kafka
         self._topics_per_reader = topics_per_reader
-        self._loads: dict[SharedReader, int] = {}
+        self._loads: dict[LogReader, int] = {}
         self._entries: dict[str, _Entry] = {}
 
     def __len__(self) -> int:
@@ -50,23 +52,23 @@ class Readers:
         """Read a topic from an offset on, for a taker; nobody else may be reading it."""
         reader = min(self._loads, key=self._loads.__getitem__, default=None)
         if reader is None or self._loads[reader] >= self._topics_per_reader:
-            number = len(self._loads) + 1
-            wait = min(number * _FETCH_WAIT_MS, _LONGEST_FETCH_WAIT_MS)
-            reader = SharedReader(self._kafka, f"applications-{number}", wait, self._take)
+            reader = self._start_reader(len(self._loads) + 1)
             self._loads[reader] = 0
         self._loads[reader] += 1
-        self._entries[topic] = _Entry(reader, taker, reader.command(Step.BEGIN, topic, offset))
+        self._entries[topic] = _Entry(
+            reader, taker, reader.change(Change.ADD, TopicPartition(topic, 0, offset))
+        )
 
     def hold(self, topic: str, is_held: bool) -> None:
         """Hold the reading of a topic, or let it go on; what was read already still comes."""
         entry = self._entries.get(topic)
         if entry is not None:
-            entry.reader.command(Step.HOLD if is_held else Step.GO_ON, topic)
+            entry.reader.change(Change.PAUSE if is_held else Change.RESUME, TopicPartition(topic, 0))
 
     def end(self, topic: str) -> None:
         """Read a topic no more."""
         entry = self._entries.pop(topic)
-        entry.reader.command(Step.END, topic)
+        entry.reader.change(Change.REMOVE, TopicPartition(topic, 0))
         self._loads[entry.reader] -= 1
 
     def stop(self) -> None:
@@ -74,11 +76,28 @@ class Readers:
         for reader in self._loads:
             reader.stop()
 
-    def _take(self, reader: SharedReader, obeyed: int, batch: list[Message]) -> None:
+    def _start_reader(self, number: int) -> LogReader:
+        # This bounds the prefetch of all topics together; each feed also has its own bounds.
+        settings = {
+            "fetch.wait.max.ms": min(number * _FETCH_WAIT_MS, _LONGEST_FETCH_WAIT_MS),
+            "queued.min.messages": 5_000,
+            "queued.max.messages.kbytes": 8_192,
+        }
+        reader: LogReader = LogReader(
+            self._kafka,
+            f"applications-{number}",
+            lambda batch: self._take(reader, batch),
+            loop=asyncio.get_running_loop(),
+            overrides=settings,
+        )
+        reader.start()
+        return reader
+
+    def _take(self, reader: LogReader, batch: Batch) -> None:
         takers: dict[int, Taker] = {}
-        for message in batch:
+        for message in batch.records:
             entry = self._entries.get(message.topic() or "")
-            if entry is not None and entry.reader is reader and entry.number <= obeyed:
+            if entry is not None and entry.reader is reader and entry.version <= batch.version:
                 entry.taker.take(message)
                 takers[id(entry)] = entry.taker
         for taker in takers.values():

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Protocol
 
 from contracts.session_event import ApplicationProgress, SessionEvent
-from edge.gateway.appender import Durable
 from edge.gateway.applications.reading import Reading
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Durable
 
 INTERVAL = 0.1
 """Seconds for which acknowledgements gather; what a crash of the gateway makes come again, with DUP."""

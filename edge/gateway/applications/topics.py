@@ -7,19 +7,17 @@ connect at once cost some requests, not some thousand.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from contracts.kafka_topics import KafkaTopics
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio import Kafka, KafkaException
 from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 
-_LATEST = -1  # as a time: what Kafka takes for its latest
 _AT_ONCE = 500  # topics in one request
-_ANSWER = 5.0  # seconds for Kafka to answer
+_EXISTING = 1.0  # seconds before a topic without an end offset is suspected to be deleted
 _NEWS = 10.0  # seconds for a new topic to be known everywhere
 
 
@@ -79,39 +77,19 @@ class ApplicationTopics:
 
     def _ends(self, clients: Collection[str], new: Collection[str]) -> dict[str, int]:
         self._create(new)
-        names = {self._topics.application(client_id): client_id for client_id in clients}
-        ends: dict[str, int] = {}
-        until = time.monotonic() + _NEWS
-        is_created = False
-        while unknown := [name for name, client_id in names.items() if client_id not in ends]:
-            try:
-                self._ask(unknown, names, ends)
-            except KafkaException:
-                if time.monotonic() > until:
-                    raise
-                if not is_created:  # Somebody may have removed them by hand.
-                    self._create([names[name] for name in unknown])
-                    is_created = True
-                time.sleep(0.05)
-        return ends
+        try:
+            return self._query(clients, _EXISTING)
+        except KafkaException:
+            self._create(clients)
+            return self._query(clients, _NEWS)
 
     def _create(self, clients: Collection[str]) -> None:
         if clients:
             wanted = [self._topics.of_application(client_id, self._properties) for client_id in clients]
             create_topics(self._kafka, wanted)
 
-    def _ask(self, unknown: Collection[str], names: Mapping[str, str], ends: dict[str, int]) -> None:
-        """Ask for the ends of some topics; fails when one of them is not known to Kafka."""
-        wanted = [TopicPartition(name, 0, _LATEST) for name in unknown]
-        # A client of its own each time: one that was told that a topic is unknown goes on believing it.
-        consumer = new_consumer(self._kafka)
-        try:
-            found = consumer.offsets_for_times(wanted, timeout=_ANSWER)
-        finally:
-            consumer.close()
-        for place in found:
-            if place.error is None:
-                ends[names[place.topic]] = place.offset
-        for place in found:
-            if place.error is not None:
-                raise KafkaException(place.error)
+    def _query(self, clients: Collection[str], seconds: float) -> dict[str, int]:
+        owners = {(self._topics.application(client_id), 0): client_id for client_id in clients}
+        # A long-lived client would keep refreshing the metadata of every application that ever connected.
+        with Offsets(self._kafka, timeout=seconds) as offsets:
+            return {owners[partition]: end for partition, end in offsets.ends_of(owners).items()}

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from edge.gateway.log_reader import LogReader
-from kafkaio import Kafka, Message, TopicPartition
+from kafkaio import Kafka, Message
+from kafkaio.tail import LogTail
 
 
 class Quota:
@@ -42,7 +42,6 @@ class Quota:
                 self.add(key)
 
 
-def quota_reader(kafka: Kafka, topic: str, partitions: int, quota: Quota) -> LogReader:
+def quota_reader(kafka: Kafka, topic: str, partitions: int, quota: Quota) -> LogTail:
     """What keeps a quota up to date; it reads all delayed messages, so only a limit has one."""
-    start = [TopicPartition(topic, number, 0) for number in range(partitions)]
-    return LogReader(kafka, "delayed-quota", start, quota.take)
+    return LogTail(kafka, topic, dict.fromkeys(range(partitions), 0), quota.take)

@@ -16,7 +16,6 @@ from contracts import session_event
 from contracts.session_event import SessionEvent, Subscribed, Unsubscribed
 from contracts.shared_record import is_group
 from contracts.topics import EXCLUSIVE_PREFIX, is_exclusive, parse_exclusive
-from edge.gateway.appender import Durable
 from edge.gateway.application_shares.turns import Refused
 from edge.gateway.connection import Connection
 from edge.gateway.exclusive.claims import CLAIMED, HELD, ExclusiveClaims
@@ -24,6 +23,7 @@ from edge.mqtt.events import SubscribeReceived
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Durable
 
 log = logging.getLogger(__name__)
 

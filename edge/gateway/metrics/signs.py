@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sized
 from dataclasses import dataclass
 
-from edge.gateway.appender import Appender
 from edge.gateway.ingress import Ingress
 from edge.gateway.metrics.readings import Readings
 from edge.gateway.probing import Probing
 from edge.gateway.pulse import Pulse
+from kafkaio.appender import Appender
 
 
 @dataclass(frozen=True)

@@ -10,11 +10,10 @@ import logging
 from collections.abc import Callable
 
 from contracts import persisted_record
-from contracts.headers import Headers
 from contracts.persisted_record import EventKind
-from edge.gateway.appender import Appender
 from edge.gateway.records_under_way import RecordsUnderWay
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 
@@ -77,16 +76,4 @@ class Acknowledgements:
                     callback()
             self._under_way.done(client_id, len(offsets))
 
-        self._put(value, key, headers, durable)
-
-    def _put(
-        self,
-        value: bytes,
-        key: bytes,
-        headers: Headers,
-        durable: Callable[[KafkaError | None, Message], None],
-    ) -> None:
-        try:
-            self._appender.append(self._topic, value, key, headers, durable)
-        except BufferError:
-            self._appender.when_room(lambda: self._put(value, key, headers, durable))
+        self._appender.enqueue(self._topic, value, key, headers, durable)

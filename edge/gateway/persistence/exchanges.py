@@ -22,12 +22,12 @@ from contracts.session_event import (
     ExchangeReleased,
     SessionEvent,
 )
-from edge.gateway.appender import Durable
 from edge.gateway.connection import Connection
 from edge.gateway.sessions.seat import Phase
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.packets import Publish
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Durable
 
 
 class Exchanges:

@@ -86,7 +86,7 @@ class Loading:
 
     async def _reached(self, partition: int, end: int) -> None:
         reached = asyncio.Event()
-        self._tail.when_reached(partition, end, reached.set)
+        self._tail.when_reached({partition: end}, reached.set)
         await reached.wait()
 
 

@@ -9,7 +9,6 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
 from contracts.session_event import Granted
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.feeds import Feeds
@@ -24,6 +23,7 @@ from edge.gateway.shares.backlogs import Backlogs
 from edge.gateway.source_marks import SourceMarks
 from edge.gateway.tracing.tracer import Tracer
 from kafkaio import Kafka
+from kafkaio.appender import Appender
 from kafkaio.topics import partition_count
 from stores.port import Store
 
@@ -33,7 +33,7 @@ class Persistence(Feeds[Feed]):
 
     def __init__(
         self, kafka: Kafka, topics: KafkaTopics, store: Store, appender: Appender, counters: Counters,
-        local: LocalSubscriptions[Connection], marks: SourceMarks, sources: int, max_pending: int,
+        local: LocalSubscriptions[Connection], marks: SourceMarks, max_pending: int,
         max_pending_bytes: int, keep_found: KeepFound,
     ) -> None:  # fmt: skip
         """Prepare to deliver; asks the store, once, where each partition of the log stands there.
@@ -46,7 +46,6 @@ class Persistence(Feeds[Feed]):
             counters: The gateway's.
             local: Who holds which filter here.
             marks: What has been seen of `tbmq.msg.all`.
-            sources: Partitions of `tbmq.msg.all`.
             max_pending: As `Feed` has it, for each client.
             max_pending_bytes: The same in bytes.
             keep_found: Retains what was published before a gateway died, and asked for it.
@@ -65,7 +64,7 @@ class Persistence(Feeds[Feed]):
         starts = {partition: store.partition_position(partition) for partition in range(self._partitions)}
         self._acknowledgements = Acknowledgements(topics.persisted, appender)
         self._tail = PersistedTail(kafka, topics.persisted, starts, marks, counters)
-        self._new_stretches = partial(StretchReader, kafka, topics, self._partitions, sources)
+        self._new_stretches = partial(StretchReader, kafka, topics, self._partitions)
         self._stretches = self._new_stretches()
         self._loading = Loading(store, self._tail, self._stretches)
         self._settling = Settling(self._stretches, keep_found)

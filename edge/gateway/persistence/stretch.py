@@ -7,7 +7,7 @@ consumer serves one request after the other.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 
@@ -19,29 +19,24 @@ from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
 from contracts.publish_record import packet_id_header
 from contracts.session_event import InboundExchange
-from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
+from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
-from kafkaio.clients import new_consumer
-from kafkaio.offsets import end_offsets
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
-
-_BATCH = 2_000  # records taken from librdkafka at once
-_WAIT = 0.5  # seconds between looks at whether to stop
-_ASK_TIMEOUT = 5.0  # seconds for Kafka to tell its end offsets
 
 
 class StretchReader:
     """A consumer in a thread of its own."""
 
-    def __init__(self, kafka: Kafka, topics: KafkaTopics, partitions: int, sources: int) -> None:
-        """Prepare to read; `partitions` are those of the persisted log, `sources` those of `tbmq.msg.all`."""
+    def __init__(self, kafka: Kafka, topics: KafkaTopics, partitions: int) -> None:
+        """Prepare to read; `partitions` are those of the persisted log."""
         self._topics = topics
         self._partitions = partitions
-        self._sources = sources
-        self._consumer = new_consumer(kafka, {"enable.partition.eof": True, "fetch.wait.max.ms": 10})
-        # Where a log ends is asked past what transactions have open: a `cleared`, or a message, may stand behind it.
-        self._asking = new_consumer(kafka, {"isolation.level": "read_uncommitted"})
         self._stopping = Flag()
+        self._ranges = RangeReader(kafka, is_cancelled=self._stopping.is_set)
+        # Past open transactions: a `cleared` event or a message may follow them.
+        self._offsets = Offsets(kafka, committed=False, timeout=5.0, is_cancelled=self._stopping.is_set)
         self.thread = ThreadPoolExecutor(1, "persisted-stretch")
         """Where the methods are to be called."""
 
@@ -51,7 +46,7 @@ class StretchReader:
         Raises:
             KafkaException: Kafka did not answer in time.
         """
-        return end_offsets(self._asking, self._topics.persisted, self._partitions, _ASK_TIMEOUT)
+        return self._offsets.ends(self._topics.persisted, self._partitions)
 
     def read(
         self, partition: int, starts: Mapping[str, Position | None], end: int
@@ -71,7 +66,7 @@ class StretchReader:
             # Of what was seen at its marks, a position names only what is this client's: together that is all it takes.
             views.setdefault(_begin(start), Repeats()).include(_repeats(start))
         found: dict[str, list[Message | Event]] = {client_id: [] for client_id in starts}
-        for message in self._records(self._topics.persisted, partition, min(views, default=end), end):
+        for message in self._ranges.records(self._topics.persisted, partition, min(views, default=end), end):
             record = _decode(message)
             if record is None:
                 continue
@@ -108,60 +103,29 @@ class StretchReader:
         found: dict[tuple[str, int], KafkaMessage] = {}
         for source, here in wanted.items():
             floor = min(exchange.floor for _, exchange in here.values())
-            topic, partition, partitions = self._source(source)
-            ends = end_offsets(self._asking, topic, partitions, _ASK_TIMEOUT)
-            for message in self._records(topic, partition, floor, ends[partition]):
+            topic, partition = self._source(source)
+            for message in self._ranges.records(topic, partition, floor, self._offsets.end(topic, partition)):
                 match = here.get(_exchange_of(message))
                 if match is not None and position_of(message)[1] >= match[1].floor:
                     found[match[0], match[1].packet_id] = message
         return found
 
-    def _source(self, source: int) -> tuple[str, int, int]:
-        """The Kafka topic and partition of an exchange, and how many partitions there are at least."""
+    def _source(self, source: int) -> tuple[str, int]:
+        """The Kafka topic and partition of an exchange."""
         if source >= delayed_record.SOURCES:
-            partition = source - delayed_record.SOURCES
-            return self._topics.delayed, partition, partition + 1
-        return self._topics.publishes, source, self._sources
+            return self._topics.delayed, source - delayed_record.SOURCES
+        return self._topics.publishes, source
 
     def cancel(self) -> None:
-        """Have whoever reads get no more; for another thread than theirs."""
+        """Make current and later reads raise `KafkaException`; any thread may call it."""
         self._stopping.set()
 
     def stop(self) -> None:
         """End the thread."""
         self._stopping.set()
         self.thread.shutdown(wait=True, cancel_futures=True)
-        self._consumer.close()
-        self._asking.close()
-
-    def _records(self, topic: str, partition: int, begin: int, end: int) -> Iterator[KafkaMessage]:
-        if end <= begin:
-            return
-        self._consumer.assign([TopicPartition(topic, partition, begin)])
-        try:
-            yield from self._until(end)
-        finally:
-            self._consumer.unassign()
-
-    def _until(self, end: int) -> Iterator[KafkaMessage]:
-        while not self._stopping.is_set():
-            first = self._consumer.poll(_WAIT)
-            if first is None:
-                continue
-            for message in (first, *self._consumer.consume(_BATCH, 0)):
-                error = message.error()
-                if error is None:
-                    _, offset = position_of(message)
-                    if offset < end:
-                        yield message
-                    if offset >= end - 1:
-                        return
-                elif error.code() == KafkaError._PARTITION_EOF:
-                    _, offset = position_of(message)
-                    if offset >= end:
-                        return  # The last offsets hold no records. Else a transaction is open before the end.
-                elif error.fatal():
-                    raise KafkaException(error)
+        self._ranges.close()
+        self._offsets.close()
 
 
 def _begin(start: Position | None) -> int:

@@ -17,7 +17,6 @@ from contracts.persisted_record import encode_key
 from contracts.retained_record import COPIES, RetainedRecord
 from contracts.session_event import APPLICATION
 from contracts.wall_clock import epoch_ms
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import LocalSubscriptions
@@ -26,6 +25,7 @@ from edge.gateway.retained.reading import Reading, qos_of
 from edge.gateway.retained.view import Retained
 from edge.mqtt.states import State
 from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 

@@ -19,11 +19,9 @@ from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.retained_record import RetainedRecord
 from contracts.shared_record import is_group
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import LocalSubscriptions
-from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.retained.copies import Copies
 from edge.gateway.retained.keeping import Keeping
 from edge.gateway.retained.newcomers import Newcomer, Newcomers
@@ -36,6 +34,8 @@ from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
 from kafkaio import Kafka, KafkaError, Message
+from kafkaio.appender import Appender
+from kafkaio.barrier import LogBarrier
 from kafkaio.records import position_of, record_headers
 
 log = logging.getLogger(__name__)

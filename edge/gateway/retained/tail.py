@@ -17,12 +17,12 @@ from contracts.errors import RecordError
 from contracts.retained_record import RetainedRecord
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
-from edge.gateway.log_barrier import Positions
-from edge.gateway.log_reader import LogReader
+from edge.gateway.retained.compaction import compact_retained
 from edge.gateway.retained.view import RetainedView, Verdict
 from edge.gateway.retained.writing import RetainedWriter
-from kafkaio import Kafka, KafkaError, Message, TopicPartition
+from kafkaio import Kafka, KafkaError, Message
 from kafkaio.records import position_of, record_headers
+from kafkaio.tail import LogTail
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +30,7 @@ _GRACE_MS = 60_000  # how far clocks may differ before another gateway's message
 _LONGEST_TIMER = 3_600.0  # seconds; asyncio's timers are not for weeks
 
 
-class RetainedTail:
+class RetainedTail(LogTail):
     """Reads the log from its beginning and keeps up with it."""
 
     def __init__(
@@ -43,26 +43,18 @@ class RetainedTail:
         self._writer = writer
         self._counters = counters
         self._applied = applied
-        self._positions = Positions(partitions)
         self._wrong: dict[str, None] | None = {}
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
-        start = [TopicPartition(topic, partition, 0) for partition in range(partitions)]
-        self._reader = LogReader(kafka, "retained", start, self._take_batch, with_ends=True)
-
-    def start(self) -> None:
-        """Begin to read."""
-        self._reader.start()
+        super().__init__(
+            kafka, topic, dict.fromkeys(range(partitions), 0), self._take_batch, compact_retained
+        )
 
     def stop(self) -> None:
         """Stop reading."""
-        self._reader.stop()
+        super().stop()
         if self._timer:
             self._timer.cancel()
-
-    def when_reached(self, ends: dict[int, int], reached: Callable[[], None]) -> None:
-        """Call back, once, when every partition has been read up to these offsets; at once if it has."""
-        self._positions.when_reached(ends, reached)
 
     def put_right(self) -> None:
         """All that was there at the start has been read: append what counts where something else stands last."""
@@ -77,20 +69,14 @@ class RetainedTail:
     def _take_batch(self, batch: list[Message]) -> None:
         now_ms = epoch_ms()
         for message in batch:
-            partition, offset = position_of(message)
-            if message.error() is not None:
-                self._positions.next[partition] = offset  # the end: also past offsets that hold no record
-                continue
-            self._positions.next[partition] = offset + 1
             try:
                 record = retained_record.decode(message.key(), message.value(), record_headers(message))
             except RecordError as error:
                 self._counters.poison_records += 1
-                log.warning("retained record %d:%d is skipped: %s", partition, offset, error)
+                log.warning("retained record %d:%d is skipped: %s", *position_of(message), error)
                 continue
             self._take(record, now_ms)
         self._watch_expiry()
-        self._positions.wake()
 
     def _take(self, record: RetainedRecord, now_ms: int) -> None:
         verdict = self._view.take(record, now_ms)

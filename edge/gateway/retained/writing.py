@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
-from functools import partial
 
 from contracts import retained_record
 from contracts.headers import Headers
 from contracts.retained_record import RetainedRecord
-from edge.gateway.appender import Appender
-from kafkaio import KafkaError, KafkaException, Message
+from kafkaio import KafkaError
+from kafkaio.appender import Appender
 
 Done = Callable[[KafkaError | None], None]
 
@@ -25,7 +23,6 @@ class RetainedWriter:
         self._topic = topic
         self._appender = appender
         self._read = subscriptions_read
-        self._waiting: deque[Callable[[], None]] = deque()
 
     def read_header(self) -> tuple[str, bytes]:
         """What a publish's retained record is to tell of the moment when the publish is appended."""
@@ -51,31 +48,12 @@ class RetainedWriter:
             return
         # An empty payload removes, and is not kept itself [MQTT-3.3.1-6], [MQTT-3.3.1-7].
         whole = [*headers, retained_record.id_header(partition, offset)]
-        self._waiting.append(partial(self._append, topic.encode(), payload or None, whole, done))
-        if len(self._waiting) == 1:
-            self._append_waiting()
+        self._appender.enqueue(
+            self._topic, payload or None, topic.encode(), whole, lambda error, _: done(error)
+        )
 
     def append_again(self, record: RetainedRecord, done: Done) -> None:
         """Append what counts of a topic behind what does not."""
         *headers, _ = retained_record.encode_headers(record)
         payload = record.record.payload
         self.append(record.topic, payload, headers, record.partition, record.offset, done)
-
-    def _append(self, key: bytes, value: bytes | None, headers: Headers, done: Done) -> None:
-        def durable(error: KafkaError | None, _: Message) -> None:
-            done(error)
-
-        try:
-            self._appender.append(self._topic, value, key, headers, durable)
-        except KafkaException as error:
-            done(error.args[0])
-
-    def _append_waiting(self) -> None:
-        waiting = self._waiting
-        while waiting:
-            try:
-                waiting[0]()
-            except BufferError:
-                self._appender.when_room(self._append_waiting)
-                return
-            waiting.popleft()

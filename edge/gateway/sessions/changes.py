@@ -8,7 +8,6 @@ from functools import partial
 from contracts import command_answer, session_event
 from contracts.command_answer import DONE, MOVED, CommandAnswer
 from contracts.session_event import ChangeWanted
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.subscribing import Answer, Subscribing
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
@@ -16,6 +15,7 @@ from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.states import State
 from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 

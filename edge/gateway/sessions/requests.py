@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable
 from typing import Protocol
@@ -10,12 +11,13 @@ from contracts import session_event
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import ChangeWanted, DisconnectWanted, Granted, Refused, SessionEvent
-from edge.gateway.appender import Appender, Durable
 from edge.gateway.counters import Counters
 from edge.gateway.gathering import Gathering
-from edge.gateway.log_reader import LogReader
-from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, Message, TopicPartition
-from kafkaio.offsets import first_ends
+from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, Message, TopicPartition
+from kafkaio.appender import Appender, Durable
+from kafkaio.batches import Batch
+from kafkaio.offsets import from_end
+from kafkaio.reader import LogReader
 
 _GATHER = (
     0.005  # seconds between appends: in a storm of connects, Kafka takes many events at the cost of one …
@@ -68,16 +70,16 @@ class Requests:
         )
         self._answered: Answered | None = None
         # What was said to an earlier life of this node is of no use: its connections are gone.
-        start = [from_end(kafka, topic) for topic in (topics.session_responses(node), self._disconnects)]
-        start.append(
-            TopicPartition(topics.traces, 0, OFFSET_BEGINNING)
-        )  # what is on, stays on over a restart
-        self._reader = LogReader(kafka, "session-answers", start, self._take)
+        self._starts = [
+            from_end(kafka, topic) for topic in (topics.session_responses(node), self._disconnects)
+        ]
+        self._starts.append(TopicPartition(topics.traces, 0, OFFSET_BEGINNING))  # traces survive a restart
+        self._reader = LogReader(kafka, "session-answers", self._take, loop=asyncio.get_running_loop())
 
     def start(self, answered: Answered) -> None:
         """Begin to read answers."""
         self._answered = answered
-        self._reader.start()
+        self._reader.start(self._starts)
 
     def stop(self) -> None:
         """Send what waits, and read no more."""
@@ -92,24 +94,13 @@ class Requests:
         self._waiting.begin_round()
         waiting = self._waiting.items
         while waiting:
-            client_id, event, durable = waiting[0]
-            try:
-                self._appender.append(
-                    self._topic, session_event.encode(event), client_id.encode(),
-                    session_event.headers_of(event), durable,
-                )  # fmt: skip
-            except BufferError:
-                self._appender.when_room(self._send_waiting)
-                return
-            except KafkaException as error:  # Kafka can never take it; it must not keep back those behind it
-                log.warning(
-                    "an event of client %r is dropped: %s", client_id[:80], error, extra={"client": client_id}
-                )
-            waiting.popleft()
+            client_id, event, durable = waiting.popleft()
+            value, headers = session_event.encode(event), session_event.headers_of(event)
+            self._appender.enqueue(self._topic, value, client_id.encode(), headers, durable)
 
-    def _take(self, batch: list[Message]) -> None:
+    def _take(self, batch: Batch) -> None:
         assert self._answered is not None  # noqa: S101 - `start` comes first
-        for message in batch:
+        for message in batch.records:
             topic = message.topic()
             if topic == self._traces:
                 self._traced(message)
@@ -129,15 +120,6 @@ class Requests:
                 self._answered.refused(answer)
             else:
                 self._answered.change_wanted(answer)
-
-
-def from_end(kafka: Kafka, topic: str) -> TopicPartition:
-    """The end of a Kafka topic of one partition, as a place to read from; one just created may take a moment.
-
-    Raises:
-        KafkaNotReadyError: Kafka does not tell.
-    """
-    return TopicPartition(topic, 0, first_ends(kafka, topic, 1)[0])
 
 
 def _unheard(error: KafkaError | None, _: Message) -> None:

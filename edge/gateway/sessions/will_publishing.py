@@ -13,11 +13,11 @@ from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_heade
 from contracts.session_event import SessionEvent, WillBegun
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
-from edge.gateway.appender import Durable
 from edge.gateway.connection import Connection
 from edge.gateway.ingress import message_properties
 from edge.mqtt.packets import Publish
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Durable
 
 
 class WillPublishing:

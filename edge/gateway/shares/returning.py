@@ -10,10 +10,10 @@ import logging
 from dataclasses import dataclass
 
 from contracts.shared_record import RecordHeaders, without_member
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 
@@ -47,14 +47,7 @@ class Returning:
         """Give a record back."""
         self._counters.shared_returned += 1
         kept = [(name, content or b"") for name, content in without_member(record.headers)]
-
-        def append() -> None:
-            try:
-                self._appender.append(self._topic, record.value, record.group.encode(), kept, _unheard)
-            except BufferError:
-                self._appender.when_room(append)
-
-        append()
+        self._appender.enqueue(self._topic, record.value, record.group.encode(), kept, _unheard)
 
 
 def _unheard(error: KafkaError | None, _: Message) -> None:

@@ -15,9 +15,9 @@ from contracts.historical_record import (
 )
 from contracts.state_record import RouterSeen
 from contracts.wall_clock import epoch_ms
-from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.system_topics.steady_records import SteadyRecords
+from kafkaio.appender import Appender
 
 
 class History:

@@ -6,8 +6,8 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-from edge.gateway.appender import Appender
 from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 

@@ -13,10 +13,10 @@ from contracts import trace_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import LONGEST_SECONDS, TraceSwitch
-from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.tracing.tracer import Tracer
 from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 

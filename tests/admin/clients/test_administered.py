@@ -46,14 +46,14 @@ class House:
 
     def __init__(self, kafka: str, prefix: str) -> None:
         self.topics = topics = KafkaTopics(prefix)
+        self._producer = Producer({"bootstrap.servers": kafka})
         for topic in (
             topics.sessions, topics.subscriptions, topics.retained, topics.session_requests, topics.publishes,
             topics.command_answers, topics.delayed,
         ):  # fmt: skip
-            partition_count(kafka, topic)  # asked for, it is there
+            self._producer.list_topics(topic, PATIENCE)  # the mock cluster creates it
         self.kafka = kafka
         self.cluster: AdministeredClients = open_clients(kafka, prefix, None)
-        self._producer = Producer({"bootstrap.servers": kafka})
 
     def write(self, topic: str, key: bytes, value: bytes | None, **fields: object) -> None:
         self._producer.produce(topic, value, key, **fields)  # type: ignore[arg-type] # a test's own

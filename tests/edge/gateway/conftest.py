@@ -27,8 +27,6 @@ class Cluster:
 
 
 _PATIENCE_OF_POLLS = (
-    "edge.gateway.log_reader.STOP_CHECK",
-    "edge.gateway.persistence.stretch._WAIT",
     "edge.gateway.application_shares.dispatcher._IDLE",
     "edge.gateway.delayed.timekeeper._IDLE",
     "edge.gateway.sessions.owner._IDLE",

@@ -79,7 +79,7 @@ class PlayedLog:
         self.is_held = False
         self._held: list[Told] = []
 
-    def append(
+    def enqueue(
         self, _topic: str, value: bytes | None, key: bytes, _headers: object, durable: Told, _partition: int
     ) -> None:  # fmt: skip
         """As an `Appender`."""

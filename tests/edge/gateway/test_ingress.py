@@ -12,7 +12,6 @@ import pytest
 from confluent_kafka import KafkaError
 
 from contracts.headers import Headers
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.fresh_routes import FreshRoutes
@@ -25,6 +24,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from identity.rules import Permissions
+from kafkaio.appender import Appender
 
 
 class PlayedKafka:
@@ -45,6 +45,12 @@ class PlayedKafka:
         if self.is_full:
             raise BufferError
         self.appended.append((value, headers, durable))
+
+    def enqueue(self, *record):
+        if self.is_full:
+            self.room.append(lambda: self.append(*record))
+        else:
+            self.append(*record)
 
     def when_room(self, resume: Callable[[], None]) -> None:
         self.room.append(resume)

@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import ROUTED_HEADERS, encode_id
-from edge.gateway.log_reader import LogReader
+from kafkaio.reader import LogReader
 from tests.edge.gateway.conftest import Cluster, Starting
 from tests.live.peers import Peer
 
@@ -15,12 +15,14 @@ pytestmark = pytest.mark.live
 
 
 async def test_nothing_is_skipped(cluster: Cluster, start: Starting, monkeypatch: pytest.MonkeyPatch) -> None:
-    late: list[LogReader] = []
+    late = []
     start_now = LogReader.start
     monkeypatch.setattr(
         LogReader,
         "start",
-        lambda reader: late.append(reader) if reader._name == "downlink" else start_now(reader),
+        lambda reader, starts: (
+            late.append((reader, starts)) if reader._name == "downlink" else start_now(reader, starts)
+        ),
     )
     _, gw1 = await start("gw1")
     [downlink] = late
@@ -34,6 +36,6 @@ async def test_nothing_is_skipped(cluster: Cluster, start: Starting, monkeypatch
         producer.produce(cluster.topics.downlink("gw1"), payload, b"0", headers=list(headers))
     assert producer.flush(60) == 0
     assert subscriber.inbox == []
-    start_now(downlink)
+    start_now(*downlink)
     assert await subscriber.payloads(10) == [str(number) for number in range(10)]
     subscriber.client.drop()

@@ -7,8 +7,8 @@ from typing import cast
 import pytest
 from confluent_kafka import KafkaError, Message
 
-from edge.gateway.appender import Durable
 from edge.gateway.records_under_way import RecordsUnderWay
+from kafkaio.appender import Durable
 
 
 class Setting:

@@ -12,11 +12,11 @@ from contracts.kafka_topics import subscription_partition
 from contracts.publish_record import RouteHit
 from contracts.route_table import DEVICE, NODE
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRecord
-from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.subscription_log import SubscriptionTail
+from kafkaio.appender import Appender
+from kafkaio.barrier import LogBarrier
 
 if TYPE_CHECKING:
     from collections.abc import Callable

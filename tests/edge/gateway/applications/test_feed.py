@@ -14,7 +14,6 @@ from contracts.headers import FILTER, ID, Headers
 from contracts.persisted_record import packet_id
 from contracts.session_event import ApplicationProgress, SessionEvent
 from contracts.shared_record import SOURCES
-from edge.gateway.appender import Durable
 from edge.gateway.applications import feed as feeds
 from edge.gateway.applications import reporting
 from edge.gateway.applications.feed import ApplicationFeed, Bounds, Start
@@ -26,6 +25,7 @@ from edge.gateway.persistence.sender import Sender
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from kafkaio.appender import Durable
 from tests.edge.gateway.persistence.client import PlayedConnection, message_headers
 
 

@@ -112,7 +112,7 @@ async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], clu
 
 async def check_exchanges(cluster: Cluster, client_id: str) -> None:
     """QoS 2 messages that were delayed are found, had their gateway died; what was never sent is not."""
-    stretches = StretchReader(cluster.kafka, cluster.topics, 4, PARTITIONS)
+    stretches = StretchReader(cluster.kafka, cluster.topics, 4)
     source = delayed_record.SOURCES + partition_of(b"t/1", PARTITIONS)
     begun = [
         (client_id, InboundExchange(packet_id, "begun", source, 0)) for packet_id in (*range(1, 50), 999)

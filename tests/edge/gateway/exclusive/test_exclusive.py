@@ -10,7 +10,6 @@ import pytest
 from confluent_kafka import KafkaError
 
 from contracts.session_event import SessionEvent, Subscription
-from edge.gateway.appender import Durable
 from edge.gateway.connection import Connection
 from edge.gateway.exclusive.claims import CLAIMED, HELD, ExclusiveClaims
 from edge.gateway.exclusive.exclusive import Exclusive, together, unwrapped
@@ -19,6 +18,7 @@ from edge.mqtt.packets import Subscribe
 from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from kafkaio.appender import Durable
 
 FILTER = "$exclusive/a"
 

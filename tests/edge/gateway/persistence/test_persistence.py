@@ -15,7 +15,6 @@ from contracts import persisted_record
 from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold
 from contracts.persisted_record import Event, EventKind, packet_id
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
@@ -23,6 +22,7 @@ from edge.gateway.persistence.persistence import Persistence
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from kafkaio.appender import Appender
 from kafkaio.clients import new_consumer, new_producer
 from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
@@ -100,7 +100,6 @@ class Gateway:
             self.counters,
             self.local,
             SourceMarks(),
-            3,
             1_000,
             1 << 20,
             keep_nothing,

@@ -36,7 +36,7 @@ def reader(cluster: Cluster) -> Iterator[StretchReader]:
             value, headers = b"%d" % what, message_headers((0, what))
         producer.produce(cluster.topics.persisted, value, client_id.encode(), 0, headers=headers_of(headers))
     assert not producer.flush(PATIENCE)
-    reader = StretchReader(cluster.kafka, cluster.topics, 4, 3)
+    reader = StretchReader(cluster.kafka, cluster.topics, 4)
     yield reader
     reader.stop()
 

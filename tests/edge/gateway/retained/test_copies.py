@@ -14,7 +14,6 @@ from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import COPIES, RetainedRecord
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.limits.outflow import Outflow
@@ -29,6 +28,7 @@ from edge.gateway.retained.reading import Reading, read
 from edge.gateway.retained.view import RetainedView
 from edge.mqtt.packets import PubAck, Publish
 from edge.mqtt.reason_codes import ReasonCode
+from kafkaio.appender import Appender
 from tests.edge.gateway.persistence.client import PlayedConnection
 
 COUNT = 1_000

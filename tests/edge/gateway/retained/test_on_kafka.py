@@ -14,11 +14,11 @@ from contracts import publish_record, retained_record
 from contracts.partitioner import partition_of
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
-from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import LocalSubscriptions
-from edge.gateway.log_barrier import LogBarrier
 from edge.gateway.retained.retention import Retention
+from kafkaio.appender import Appender
+from kafkaio.barrier import LogBarrier
 from kafkaio.clients import new_consumer
 from kafkaio.records import record_headers
 from tests.edge.gateway.conftest import Cluster
@@ -63,6 +63,7 @@ class Node:
         )  # fmt: skip
 
     async def start(self) -> None:
+        await self.retention.tail.load()
         self.retention.tail.start()
         await self.caught_up()
         self.retention.tail.put_right()

@@ -12,7 +12,6 @@ from confluent_kafka import Message
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
-from edge.gateway.appender import Appender
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
@@ -20,6 +19,7 @@ from edge.gateway.retained import retention as retention_module
 from edge.gateway.retained.reading import Wish
 from edge.gateway.retained.retention import Retention, Turn
 from edge.mqtt import packets
+from kafkaio.appender import Appender
 from tests.edge.gateway.retained.test_copies import Client, PlayedAppender
 
 FAILED = 0x80

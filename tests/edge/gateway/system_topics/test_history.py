@@ -12,9 +12,9 @@ from confluent_kafka import KafkaError
 from contracts import historical_record
 from contracts.historical_record import HistoricalRecord
 from contracts.state_record import Latency, RouterSeen
-from edge.gateway.appender import Appender, Durable
 from edge.gateway.counters import Counters
 from edge.gateway.system_topics.history import History
+from kafkaio.appender import Appender, Durable
 
 
 class Appending:

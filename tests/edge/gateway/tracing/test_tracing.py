@@ -12,10 +12,10 @@ from confluent_kafka import Message
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import TraceSwitch
-from edge.gateway.appender import Appender
 from edge.gateway.counters import Counters
 from edge.gateway.tracing.tracer import Tracer
 from edge.gateway.tracing.tracing import Tracing
+from kafkaio.appender import Appender
 
 
 class Setting:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from edge.gateway import log_barrier
-from edge.gateway.log_barrier import LogBarrier, Positions
+from kafkaio.barrier import LogBarrier
 
 
 async def test_a_kafka_that_does_not_answer_is_said_once(
@@ -26,11 +26,13 @@ async def test_a_kafka_that_does_not_answer_is_said_once(
             raise KafkaException(KafkaError(code, f"error {code}"))
         return {0: 0}
 
-    monkeypatch.setattr(log_barrier, "end_offsets", end_offsets)
+    monkeypatch.setattr("kafkaio.offsets.Offsets.ends", end_offsets)
     released: asyncio.Queue[list[str]] = asyncio.Queue()
     take: Callable[[list[str]], None] = released.put_nowait
-    barrier = LogBarrier("127.0.0.1:1", "t", 1, Positions(1), take)
-    with caplog.at_level(logging.WARNING, "edge.gateway.log_barrier"):
+    barrier = LogBarrier(
+        "127.0.0.1:1", "t", 1, SimpleNamespace(when_reached=lambda _, reached: reached()), take
+    )
+    with caplog.at_level(logging.WARNING, "kafkaio.barrier"):
         for item in ("a", "b"):
             barrier.enter(item)
             assert await released.get() == [item]

@@ -1,0 +1,151 @@
+"""Appends records from an event loop, and reports there when each is durable (I1).
+
+librdkafka reports deliveries only when polled, and a polling thread would take the GIL from the loop once per record.
+So the loop polls: every millisecond while a report is due, and never otherwise.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import deque
+from collections.abc import Callable
+
+from confluent_kafka import KafkaError, KafkaException, Message
+
+from contracts.headers import Headers
+from kafkaio.clients import new_producer
+from kafkaio.connection import Kafka
+
+log = logging.getLogger(__name__)
+
+Durable = Callable[[KafkaError | None, Message], None]
+
+_TICK = 0.001  # seconds between polls; an acknowledgement waits half of it on average
+
+
+class Appender:
+    """One idempotent producer: the records of a partition are appended in the order of the calls.
+
+    After a fatal error, nobody knows which pending records Kafka has. None is reported as durable or as rejected, and
+    the queue appears full from then on, so that clients keep their messages and send them again elsewhere.
+    """
+
+    def __init__(self, kafka: Kafka, on_fatal: Callable[[Exception], None] | None = None) -> None:
+        """Connect. `on_fatal` is called once, in the loop, if the producer fails for good or a callback raises."""
+        self.failure: Exception | None = None
+        """What ended the appender, if anything did."""
+        self._on_fatal = on_fatal
+        self._producer = new_producer(kafka, logged=True)
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._overflow: deque[tuple[str, bytes | None, bytes, Headers, Durable, int]] = deque()
+        self._waiting: list[Callable[[], None]] = []
+        self._reported_at = 0.0
+
+    def append(
+        self,
+        topic: str,
+        value: bytes | None,
+        key: bytes,
+        headers: Headers,
+        durable: Durable,
+        partition: int = -1,
+    ) -> None:
+        """Append a record, for callers that can drop it or apply back-pressure.
+
+        `durable` is called in the loop once all in-sync replicas have the record, or with Kafka's rejection.
+
+        Raises:
+            BufferError: The queue is full; see `when_room`.
+            KafkaException: Kafka can never accept the record, for example because of its size.
+        """
+        if self._overflow or self.failure is not None:
+            raise BufferError
+        self._produce(topic, value, key, headers, durable, partition)
+
+    def enqueue(
+        self,
+        topic: str,
+        value: bytes | None,
+        key: bytes,
+        headers: Headers,
+        durable: Durable,
+        partition: int = -1,
+    ) -> None:
+        """As `append`, but a record waits its turn if the queue is full, and every rejection goes to `durable`.
+
+        The caller bounds how many records it has pending.
+        """
+        self._overflow.append((topic, value, key, headers, durable, partition))
+        if len(self._overflow) == 1:
+            self._drain_overflow()
+
+    def when_room(self, resume: Callable[[], None]) -> None:
+        """Call back once when `append` is worth trying again."""
+        self._waiting.append(resume)
+
+    @property
+    def pending(self) -> int:
+        """Records that Kafka has not acknowledged yet."""
+        return len(self._producer) + len(self._overflow)
+
+    @property
+    def stalled_for(self) -> float:
+        """Seconds for which Kafka has acknowledged nothing although records are pending."""
+        return 0.0 if self._timer is None else self._loop.time() - self._reported_at
+
+    def flush(self, timeout: float) -> int:
+        """Block until everything is acknowledged or `timeout` seconds have passed; returns `pending`."""
+        deadline = time.monotonic() + timeout
+        while self.pending and self.failure is None and time.monotonic() < deadline:
+            self._serve_reports(_TICK)
+        return self.pending
+
+    def _produce(
+        self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Durable, partition: int
+    ) -> None:
+        if self._timer is None:
+            self._reported_at = self._loop.time()  # nothing was due before
+            self._timer = self._loop.call_later(_TICK, self._tick)
+        try:
+            self._producer.produce(topic, value, key, partition, durable, headers=headers)  # type: ignore[arg-type] # invariance only
+        except KafkaException as error:
+            if error.args[0].code() == KafkaError._FATAL:
+                raise BufferError from None  # the next poll raises the cause
+            raise
+
+    def _drain_overflow(self) -> None:
+        while self._overflow and self.failure is None:
+            topic, value, key, headers, durable, partition = self._overflow[0]
+            try:
+                self._produce(topic, value, key, headers, durable, partition)
+            except BufferError:
+                return
+            except KafkaException as error:
+                self._loop.call_soon(durable, error.args[0], Message(topic=topic, key=key))
+            self._overflow.popleft()
+
+    def _tick(self) -> None:
+        if self.failure is None:
+            self._serve_reports(0)
+        if self.failure is None:
+            self._timer = self._loop.call_later(_TICK, self._tick) if self.pending else None
+
+    def _serve_reports(self, seconds: float) -> None:
+        try:
+            # librdkafka queues a fatal error ahead of the reports of the records that it fails because of it.
+            if not self._producer.poll(seconds):
+                return
+            self._reported_at = self._loop.time()
+            self._drain_overflow()
+            ready, self._waiting = self._waiting, []
+            for resume in ready:
+                resume()
+        except Exception as error:
+            self.failure = error
+            if self._on_fatal is None:
+                log.exception("The Kafka producer has stopped")
+            else:
+                self._on_fatal(error)

@@ -1,0 +1,86 @@
+"""A topic's end offsets as a barrier: an item is released once the tail has read all that was durable when it entered.
+
+One offset query serves all waiting items.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import queue
+import threading
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from confluent_kafka import KafkaException
+
+from kafkaio.connection import Kafka
+from kafkaio.offsets import Offsets
+from kafkaio.tail import LogTail
+
+log = logging.getLogger(__name__)
+
+Item = TypeVar("Item")
+
+_WARN_AFTER = 2.0  # seconds without end offsets; the query is repeated for as long as it takes
+_BACKOFF = 0.1  # seconds
+
+
+class LogBarrier(Generic[Item]):
+    """Holds items until the tail has reached the log's end as it was after they came; releases them in order."""
+
+    def __init__(
+        self, kafka: Kafka, topic: str, partitions: int, tail: LogTail, release: Callable[[list[Item]], None]
+    ) -> None:
+        """Start the thread; `release` is called in the event loop."""
+        self._topic, self._partitions = topic, partitions
+        self._tail = tail
+        self._release = release
+        self._loop = asyncio.get_running_loop()
+        self._next: list[Item] = []
+        self._asking = False
+        self._questions: queue.SimpleQueue[bool] = queue.SimpleQueue()
+        self._stopping = threading.Event()
+        self._offsets = Offsets(kafka, timeout=_WARN_AFTER, is_cancelled=self._stopping.is_set)
+        self._thread = threading.Thread(target=self._answer, name=f"barrier-{topic}", daemon=True)
+        self._thread.start()
+
+    def enter(self, item: Item) -> None:
+        """Hold an item; it is released together with all that came since the last round began."""
+        self._next.append(item)
+        if not self._asking:
+            self._ask()
+
+    def stop(self) -> None:
+        """End the thread; what is still held is not released any more."""
+        self._stopping.set()
+        self._questions.put(False)
+        self._thread.join()
+        self._offsets.close()
+
+    def _ask(self) -> None:
+        self._asking = True
+        self._held, self._next = self._next, []
+        self._questions.put(True)
+
+    def _answer(self) -> None:
+        while self._questions.get():
+            logged = ""
+            while not self._stopping.is_set():
+                try:
+                    ends = self._offsets.ends(self._topic, self._partitions)
+                except KafkaException as error:
+                    cause = error.args[0].str()
+                    if cause != logged:  # it may be the same for hours
+                        log.warning("Clients are waiting for the end offsets of %s: %s", self._topic, cause)
+                        logged = cause
+                    self._stopping.wait(_BACKOFF)
+                else:
+                    self._loop.call_soon_threadsafe(self._tail.when_reached, ends, self._reached)
+                    break
+
+    def _reached(self) -> None:
+        held, self._asking = self._held, False
+        self._release(held)
+        if self._next and not self._asking:
+            self._ask()

@@ -1,0 +1,59 @@
+"""The appender with a full queue, a rejected record and a fatal error."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+
+from kafkaio import KafkaError, clients
+from kafkaio.appender import Appender
+from tests.kafkaio.mock_cluster import MockCluster
+
+
+@pytest.fixture
+def brokers():
+    with closing(MockCluster()) as cluster:
+        cluster.create("t")
+        yield cluster
+
+
+def send(append, value):
+    report = asyncio.get_running_loop().create_future()
+    append("t", value, b"k", [], lambda error, record: report.set_result(error or record.offset()))
+    return report
+
+
+async def test_records_keep_their_order_through_a_full_queue(brokers, monkeypatch):
+    monkeypatch.setitem(clients._PRODUCER, "queue.buffering.max.kbytes", 1)
+    appender = Appender(brokers.bootstrap)
+    # The short records would fit into the queue ahead of the long ones.
+    reports = [send(appender.enqueue, b"x" * size) for size in (600, 600, 1, 600, 1)]
+    with pytest.raises(BufferError):
+        send(appender.append, b"")
+    room = asyncio.Event()
+    appender.when_room(room.set)
+    assert appender.flush(60) == 0
+    assert await asyncio.gather(*reports) == [0, 1, 2, 3, 4]
+    assert room.is_set()
+
+
+async def test_an_oversize_record_is_reported_and_blocks_no_other(brokers):
+    appender = Appender(brokers.bootstrap)
+    error, offset = await asyncio.gather(
+        send(appender.enqueue, b"x" * (8 << 20)), send(appender.enqueue, b"x")
+    )
+    assert (error.code(), offset) == (KafkaError.MSG_SIZE_TOO_LARGE, 0)
+
+
+async def test_a_fatal_error_is_not_reported_as_the_rejection_of_records(brokers):
+    fatal = asyncio.get_running_loop().create_future()
+    appender = Appender(brokers.bootstrap, fatal.set_result)
+    assert await send(appender.append, b"x") == 0
+    brokers.fail_next_produce(KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER)  # as from a truncated log
+    reports = [send(appender.enqueue, b"x") for _ in range(3)]
+    assert "sequence" in str(await asyncio.wait_for(fatal, 60))
+    with pytest.raises(BufferError):
+        send(appender.append, b"x")
+    reports.append(send(appender.enqueue, b"x"))
+    assert appender.flush(60) > 0
+    assert not any(report.done() for report in reports)

@@ -1,0 +1,159 @@
+"""Offset queries, range reads, the continuous reader and the tail, on mock brokers."""
+
+import asyncio
+import queue
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+
+from kafkaio import KafkaConnection, KafkaError, KafkaException, TopicPartition
+from kafkaio.errors import KafkaNotReadyError, OffsetsRewoundError
+from kafkaio.offsets import Offsets, first_ends
+from kafkaio.ranges import RangeReader
+from kafkaio.reader import LogReader
+from kafkaio.tail import LogTail
+from tests.kafkaio.mock_cluster import MockCluster
+
+PATIENCE = 60
+
+
+@pytest.fixture
+def brokers():
+    with closing(MockCluster()) as cluster:
+        cluster.create("t", 2)
+        cluster.write("t", [(b"a", b"0"), (b"b", b"1"), (b"a", b"2"), (b"c", b"3"), (b"b", None)])
+        yield cluster
+
+
+@pytest.fixture
+def thread_errors(monkeypatch):
+    errors = queue.SimpleQueue()
+    monkeypatch.setattr(threading, "excepthook", lambda hooked: errors.put(hooked.exc_value))
+    return errors
+
+
+def offsets_of(records):
+    return [record.offset() for record in records]
+
+
+def test_offset_queries(brokers):
+    with Offsets(brokers.bootstrap) as offsets:
+        assert offsets.topics() == {"t": 2}
+        assert offsets.starts("t") == {0: 0, 1: 0}
+        assert offsets.ends("t") == offsets.at_time("t", 1 << 60) == {0: 5, 1: 0}
+        assert offsets.ends_of([]) == {}
+
+
+def test_a_topic_that_was_unknown_is_found_by_the_same_client(brokers):
+    brokers.fail_topic("t", KafkaError.UNKNOWN_TOPIC_OR_PART)
+
+    def appear():
+        brokers.fail_topic("t", 0)
+        return False
+
+    with Offsets(brokers.bootstrap, timeout=PATIENCE, is_cancelled=appear) as offsets:
+        assert offsets.end("t") == 5
+
+
+def test_a_starting_component_does_not_wait_for_a_leader_forever(brokers, monkeypatch):
+    monkeypatch.setattr("kafkaio.offsets.START_TIMEOUT", 0.2)
+    brokers.elect("t", -1)
+    with pytest.raises(KafkaNotReadyError, match="end offsets of t"):
+        first_ends(brokers.bootstrap, "t", 2)
+
+
+def test_a_denied_topic_is_not_retried(brokers):
+    brokers.fail_topic("t", KafkaError.TOPIC_AUTHORIZATION_FAILED)
+    with Offsets(brokers.bootstrap, timeout=1e9) as offsets, pytest.raises(KafkaException, match="AUTHORIZ"):
+        offsets.end("t")
+
+
+def test_range_reads(brokers):
+    with RangeReader(brokers.bootstrap) as ranges:
+        assert offsets_of(ranges.records("t", 0, 1, 3)) == [1, 2]
+        assert offsets_of(ranges.latest("t", 0, 0, 5)) == [2, 3, 4]
+        assert ranges.first("t", 0, 3, 5).value() == b"3"
+        assert ranges.first("t", 0, 5, 5) is None
+        assert list(ranges.at("t", 0, [4, 0])) == [0, 4]
+
+
+@pytest.mark.parametrize(
+    ("options", "cause"), [({"timeout": 0.3}, "stalled"), ({"is_cancelled": lambda: True}, "cancelled")]
+)
+def test_an_incomplete_range_raises(brokers, options, cause):
+    with RangeReader(brokers.bootstrap, **options) as ranges, pytest.raises(KafkaException, match=cause):
+        ranges.latest("t", 0, 0, 6)
+
+
+def test_an_abandoned_read_does_not_steal_from_the_next(brokers):
+    with RangeReader(brokers.bootstrap) as ranges:
+        old, new = ranges.records("t", 0, 0, 5), ranges.records("t", 0, 1, 5)
+        assert offsets_of([next(old), next(new)]) == [0, 1]
+        with pytest.raises(RuntimeError, match="abandoned"):
+            list(old)
+        assert offsets_of(new) == [2, 3, 4]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("fault", [MockCluster.kill, MockCluster.freeze])
+def test_all_clients_follow_a_new_leader(brokers, fault):
+    kafka = KafkaConnection(brokers.bootstrap, timeout_ms=2_000)
+    seen, retried = queue.SimpleQueue(), threading.Event()
+    reader = LogReader(kafka, "t", lambda batch: [seen.put(record.offset()) for record in batch.records])
+    reader.start([TopicPartition("t", 0, 4)])
+    with (
+        Offsets(kafka, timeout=PATIENCE, is_cancelled=retried.set) as offsets,
+        RangeReader(kafka, timeout=PATIENCE) as ranges,
+        ThreadPoolExecutor() as pool,
+    ):
+        assert (seen.get(timeout=PATIENCE), offsets.end("t"), len(ranges.latest("t", 0, 0, 5))) == (4, 5, 3)
+        fault(brokers, 1)
+        end, latest = pool.submit(offsets.end, "t"), pool.submit(ranges.latest, "t", 0, 0, 6)
+        assert retried.wait(PATIENCE)
+        brokers.elect("t", 2)
+        assert end.result() == 5
+        brokers.write("t", [(b"a", b"5")])
+        assert offsets_of(latest.result()) == [3, 4, 5]
+        assert seen.get(timeout=PATIENCE) == 5
+    reader.stop()
+
+
+@pytest.mark.parametrize("in_loop", [False, True])
+async def test_a_failing_callback_ends_the_reader_loudly(brokers, thread_errors, in_loop):
+    reader = LogReader(
+        brokers.bootstrap, "t", lambda _: 1 / 0, loop=asyncio.get_running_loop() if in_loop else None
+    )
+    reader.start([TopicPartition("t", 0, 0)])
+    assert await asyncio.to_thread(thread_errors.get, timeout=PATIENCE) is reader.failure
+    assert isinstance(reader.failure, ZeroDivisionError)
+    reader.stop()
+
+
+async def test_a_tail_loads_compacted_and_then_follows_every_record(brokers):
+    taken, reached = [], asyncio.Event()
+    tail = LogTail(brokers.bootstrap, "t", {0: 0, 1: 0}, taken.extend)
+    await tail.load()
+    assert tail.positions == {0: 5, 1: 0}
+    brokers.write("t", [(b"a", b"5"), (b"a", b"6")])
+    tail.when_reached({0: 7, 1: 0}, reached.set)
+    tail.start()
+    await asyncio.wait_for(reached.wait(), PATIENCE)
+    tail.stop()
+    assert offsets_of(taken) == [2, 3, 4, 5, 6]
+
+
+async def test_loading_in_windows_skips_nothing(brokers, monkeypatch):
+    monkeypatch.setattr("kafkaio.tail._WINDOW", 2)
+    monkeypatch.setattr("kafkaio.ranges._BATCH", 2)
+    taken = []
+    await LogTail(brokers.bootstrap, "t", {0: 0, 1: 0}, taken.extend).load()
+    assert {record.key(): record.value() for record in taken} == {b"a": b"2", b"b": None, b"c": b"3"}
+
+
+async def test_a_tail_beyond_the_end_of_its_log_fails(brokers, thread_errors):
+    tail = LogTail(brokers.bootstrap, "t", {0: 9, 1: 0}, lambda _: None)
+    tail.start()
+    assert isinstance(await asyncio.to_thread(thread_errors.get, timeout=PATIENCE), OffsetsRewoundError)
+    tail.stop()
