@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bench.benches.administration import measure_administration
+from bench.benches.aged_logs import measure_aged_logs
 from bench.benches.applications import measure_applications
 from bench.benches.archive import measure_archive
 from bench.benches.authentication import measure_authentication
@@ -47,6 +48,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "archive": measure_archive,
     "replay": measure_replay,
     "offline": measure_offline,
+    "aged-logs": measure_aged_logs,
     "authentication": measure_authentication,
     "authorization": measure_authorization,
     "administration": measure_administration,
