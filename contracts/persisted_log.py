@@ -41,6 +41,11 @@ class Repeats:
         # (client id, group), the second empty for what comes by any other filter.
         self._seen: dict[int, set[tuple[str, str]]] = {}
 
+    @property
+    def highest(self) -> Mapping[int, int]:
+        """The highest source offset seen, by source partition."""
+        return self._highest
+
     def is_repeat(self, source_partition: int, source_offset: int, client_id: str, filter: str) -> bool:
         """Tell whether a message was here before, and remember it."""
         if is_copy(source_partition):

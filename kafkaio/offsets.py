@@ -168,13 +168,13 @@ def _refresh_leaders(consumer: Consumer, topics: set[str], seconds: float) -> No
         raise KafkaException(found[only].error)
 
 
-def first_ends(kafka: Kafka, topic: str, partitions: int) -> dict[int, int]:
+def first_ends(kafka: Kafka, topic: str, partitions: int, *, committed: bool = True) -> dict[int, int]:
     """End offsets for a starting component; waits for a new topic to get its leaders.
 
     Raises:
         KafkaNotReadyError: Kafka did not answer within 30 s.
     """
-    with Offsets(kafka, timeout=START_TIMEOUT) as offsets:
+    with Offsets(kafka, committed=committed, timeout=START_TIMEOUT) as offsets:
         try:
             return offsets.ends(topic, partitions)
         except KafkaException as error:

@@ -88,6 +88,10 @@ class GatewayConfig(AccessSettings, ListenerSettings, MqttSettings, TopicSetting
         float, Field(gt=0, validation_alias=env("MQTT_CONNECT_TIMEOUT_SEC", "connect_timeout"))
     ] = 10.0
     """Seconds that a new connection has to send its CONNECT."""
+    skip_lost_offsets: Annotated[
+        bool, Field(validation_alias=env("SLUICEMQ_SKIP_LOST_OFFSETS", "skip_lost_offsets"))
+    ] = False
+    """Whether to pad `tbmq.msg.all` at start-up if its offsets went back, instead of exiting."""
     probe_interval: Annotated[
         float, Field(gt=0, validation_alias=env("SLUICEMQ_PROBE_INTERVAL_SEC", "probe_interval"))
     ] = 1.0

@@ -14,6 +14,7 @@ from edge.gateway.connection import Connection, Outbox
 from edge.gateway.counters import Counters
 from edge.gateway.fanout import Fanout
 from edge.gateway.listeners.listeners import Listeners
+from edge.gateway.lost_offsets import check_offsets
 from edge.gateway.metrics.signs import Signs
 from edge.gateway.node_life import NodeLife
 from edge.gateway.reception import Reception
@@ -174,7 +175,19 @@ class Gateway:
         """Read the logs that a gateway has to know, as far as they reach now."""
         for tail in (self._tail, self._retention.tail):
             await tail.load()
-            tail.start()
+        config, used = self.config, self._retention.view.used_offsets()
+        if self._delivery.persistence:
+            used |= self._delivery.persistence.used_offsets()
+        await asyncio.to_thread(
+            check_offsets,
+            config.connection,
+            config.topics,
+            config.node,
+            used,
+            skip_lost=config.skip_lost_offsets,
+        )
+        self._tail.start()
+        self._retention.tail.start()
 
     async def stop(self) -> None:
         """Take no more clients, send the ones here away, and end what belongs to them in Kafka."""

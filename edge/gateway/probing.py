@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from functools import partial
 
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
@@ -12,6 +13,7 @@ from edge.gateway.fresh_routes import FreshRoutes
 from edge.gateway.router_view import RouterView
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
+from kafkaio.errors import KafkaIOError, OffsetsRewoundError
 from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
@@ -36,6 +38,7 @@ class Probing:
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._sequence = 0
+        self._last_offsets: dict[int, int] = {}
         self._skipped = 0
         self.on_latency: Callable[[float], None] = lambda _: None
         """Told, for each probe that is answered in full, how many seconds that took."""
@@ -105,15 +108,31 @@ class Probing:
         headers = probe_record.encode_headers(self._node, self._sequence)
         self._view.sent(self._sequence, self._loop.time())
         for partition in range(self._partitions):
+            written = partial(self._written, self._last_offsets.get(partition, -1))
             try:
                 self._appender.append(
-                    self._topic, None, probe_record.PROBE_KEY.encode(), headers, self._written, partition
-                )  # fmt: skip
+                    self._topic, None, probe_record.PROBE_KEY.encode(), headers, written, partition
+                )
             except BufferError:
                 return  # Kafka stalls; the next probe does as well
 
-    def _written(self, error: KafkaError | None, message: Message) -> None:
+    def _written(self, earlier_offset: int, error: KafkaError | None, message: Message) -> None:
+        """Handle a probe's delivery report. Raising here stops the appender, and with it the gateway (I16)."""
         if error is not None:
-            log.warning("a probe was not written: %s", error)
+            if error.code() == KafkaError.INVALID_TIMESTAMP:
+                raise KafkaIOError(
+                    "Kafka rejects this gateway's records because its clock differs too much from the broker's. "
+                    "Synchronize the clocks, for example with NTP."
+                )
+            log.warning("Kafka rejected a probe: %s", error)
             return
-        self._view.written(*position_of(message))
+        if message.offset() is None:
+            return  # a retry that Kafka recognized as a duplicate
+        partition, offset = position_of(message)
+        if 0 <= offset <= earlier_offset:
+            raise OffsetsRewoundError(
+                f"{self._topic} partition {partition} went back from offset {earlier_offset} to {offset}, so new "
+                "messages would be dropped as duplicates. See 'When offsets go back' in docs/kafka-format.md."
+            )
+        self._last_offsets[partition] = max(offset, earlier_offset)
+        self._view.written(partition, offset)

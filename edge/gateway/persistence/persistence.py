@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
+from contracts.persisted_log import Position
 from contracts.persisted_record import encode_key
 from contracts.session_event import Granted
 from edge.gateway.connection import Connection
@@ -24,6 +25,8 @@ from edge.gateway.source_marks import SourceMarks
 from edge.gateway.tracing.tracer import Tracer
 from kafkaio import Kafka
 from kafkaio.appender import Appender
+from kafkaio.errors import OffsetsRewoundError
+from kafkaio.offsets import first_ends
 from kafkaio.topics import partition_count
 from stores.port import Store
 
@@ -53,6 +56,7 @@ class Persistence(Feeds[Feed]):
         Raises:
             StoreUnavailableError: The store does not answer.
             KafkaNotReadyError: Kafka does not answer, or has no such topic.
+            OffsetsRewoundError: The store is ahead of the log.
         """
         super().__init__()
         self._partitions = partition_count(kafka, topics.persisted)
@@ -62,6 +66,7 @@ class Persistence(Feeds[Feed]):
         self._max_pending = max_pending
         self._max_pending_bytes = max_pending_bytes
         starts = {partition: store.partition_position(partition) for partition in range(self._partitions)}
+        _check_positions(kafka, topics.persisted, starts)
         self._acknowledgements = Acknowledgements(topics.persisted, appender)
         self._tail = PersistedTail(kafka, topics.persisted, starts, marks, counters)
         self._new_stretches = partial(StretchReader, kafka, topics, self._partitions)
@@ -72,6 +77,10 @@ class Persistence(Feeds[Feed]):
     def trace(self, tracer: Tracer | None) -> None:
         """Have what the log brings traced, or no more."""
         self._tail.tracer = tracer
+
+    def used_offsets(self) -> set[tuple[int, int]]:
+        """The source partitions and offsets in the deduplication state."""
+        return self._tail.used_offsets()
 
     def open_backlogs(self) -> Backlogs:
         """A reader of what others than connected clients are owed; for one thread, which closes it."""
@@ -133,3 +142,14 @@ class Persistence(Feeds[Feed]):
             sent = feed.end()
         self._acknowledgements.when_settled(connection.client_id, settled)
         return sent
+
+
+def _check_positions(kafka: Kafka, topic: str, positions: Mapping[int, Position | None]) -> None:
+    for partition, end in first_ends(kafka, topic, len(positions), committed=False).items():
+        position = positions[partition]
+        if position is not None and position.next_offset > end:
+            raise OffsetsRewoundError(
+                f"The session store has read {topic} partition {partition} up to offset {position.next_offset}, "
+                f"but it ends at {end}: the topic was recreated or truncated, or the store belongs to another "
+                "cluster. Stop the sink and empty the store; the sink rebuilds it from Kafka."
+            )

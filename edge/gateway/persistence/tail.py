@@ -51,6 +51,10 @@ class PersistedTail(LogTail):
         """There while a trace is on."""
         super().__init__(kafka, topic, offsets, self._take_batch)
 
+    def used_offsets(self) -> set[tuple[int, int]]:
+        """The source partitions and offsets in the deduplication state."""
+        return {mark for repeats in self._repeats.values() for mark in repeats.highest.items()}
+
     def subscribe(self, client_id: str, partition: int, taker: Taker) -> int:
         """Hand over the client's records from now on; returns the offset of the first that can come."""
         self._takers[client_id] = taker

@@ -60,6 +60,7 @@ class RetainedView:
         self._deletions: dict[str, RetainedRecord] = {}
         self._expiries: list[tuple[int, str, int]] = []  # a heap: when, topic, sequence
         self._expiring = 0
+        self._highest: dict[int, int] = {}
         self.sequence = 0
         """How many changes there have been."""
 
@@ -76,6 +77,7 @@ class RetainedView:
 
     def take(self, record: RetainedRecord, now_ms: int) -> Verdict:
         """The next record of the log."""
+        self._highest[record.partition] = max(record.offset, self._highest.get(record.partition, -1))
         topic = record.topic
         held = self._index.get(topic)
         known = self._deletions.get(topic) if held is None else held
@@ -97,6 +99,10 @@ class RetainedView:
         if (held := self._index.get(topic)) is not None:
             return RetainedRecord(held.record, held.partition, held.offset)
         return self._deletions.get(topic)
+
+    def used_offsets(self) -> set[tuple[int, int]]:
+        """Each partition of `tbmq.msg.all` with the highest offset that a record has named."""
+        return set(self._highest.items())
 
     def next_expiry_ms(self) -> int | None:
         """When the next message expires."""

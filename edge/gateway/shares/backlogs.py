@@ -13,7 +13,6 @@ from contracts.persisted_log import Backlog
 from contracts.persisted_record import Message, encode_key
 from edge.gateway.persistence.loading import stored_messages
 from edge.gateway.persistence.stretch import StretchReader
-from edge.gateway.state_reading import StaleStateError
 from stores.port import Store
 
 
@@ -39,14 +38,15 @@ class Backlogs:
         """The messages that wait, ascending by offset; what transactions have open now is waited for.
 
         Raises:
-            KafkaException: Kafka does not answer.
+            KafkaException: Kafka does not answer, or the read was cancelled.
             StoreUnavailableError: The store does not answer.
-            StaleStateError: It was cancelled.
         """
         partition = partition_of(encode_key(key), self._partitions)
         with self._lock:
             if self._stretches is None:
                 self._stretches = self._make_stretches()
+            if self._is_cancelled:
+                self._stretches.cancel()
             end = self._stretches.ends()[partition]
             stored = self._store.backlog(partition, key)
             backlog = Backlog(
@@ -57,8 +57,6 @@ class Backlogs:
                     backlog.add(record.offset, record)
                 else:
                     backlog.apply(record)
-            if self._is_cancelled:  # then it may not be all
-                raise StaleStateError("reading a backlog was cancelled")
         return list(backlog.pending.values())
 
     def cancel(self) -> None:

@@ -40,6 +40,8 @@ def cluster(kafka: object, unique: Callable[[str], str], monkeypatch: pytest.Mon
     """Shared topics with 3 and 2 partitions, for gateways that stop without delay."""
     for patience in _PATIENCE_OF_POLLS:
         monkeypatch.setattr(patience, 0.05)
+    # Tests stand in for the router, with source offsets that `tbmq.msg.all` never had.
+    monkeypatch.setattr("edge.gateway.gateway.check_offsets", lambda *_, **__: None)
     bootstrap = kafka.bootstrap  # type: ignore[attr-defined] # LiveKafka, which no module can import from a conftest
     topics = KafkaTopics(unique("gateway"))
     created = topics.shared(3, 2)

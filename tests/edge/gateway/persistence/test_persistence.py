@@ -13,7 +13,7 @@ from confluent_kafka import TopicPartition
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import PartitionFold
+from contracts.persisted_log import PartitionBatch, PartitionFold, Position, Repeats
 from contracts.persisted_record import Event, EventKind, packet_id
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
@@ -24,6 +24,7 @@ from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from kafkaio.appender import Appender
 from kafkaio.clients import new_consumer, new_producer
+from kafkaio.errors import OffsetsRewoundError
 from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
 from stores import Store, open_store
@@ -252,3 +253,10 @@ class TestPersistence:
             o for r in log.read() if isinstance(r, Event) and r.kind is EventKind.ACKED for o in r.offsets
         }
         assert len(acked) == 51
+
+
+async def test_a_store_that_is_ahead_of_the_log_is_rejected(log, store):
+    log.write(2)
+    store.write(log.partition, PartitionBatch(None, Position(3, Repeats().to_json()), {}))
+    with pytest.raises(OffsetsRewoundError, match="empty the store"):
+        Gateway(log, store)
