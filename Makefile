@@ -2,12 +2,14 @@
 VENV ?= .venv
 BIN := $(VENV)/bin
 PYTHON ?=
-# Test processes. Live tests mostly wait, so this suits two cores (tests/sharing.py). 0 runs them in pytest's own.
-WORKERS ?= 4
+# Test processes. Live tests often wait, so three suit two cores (tests/sharing.py). 0 runs them in pytest's own.
+WORKERS ?= 3
 # Fewer, because each may run a whole stack.
 SYSTEM_WORKERS ?= 2
 INSTALLED := $(VENV)/.installed
 JARS := $(VENV)/.jars
+# Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
+unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 .PHONY: help venv check audit format test test-system conformance screenshots demo bench chaos up cluster notebooks clean
 

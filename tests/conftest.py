@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 import os
 from collections.abc import Callable, Iterator
@@ -14,7 +15,7 @@ from hypothesis import HealthCheck, settings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
 from tests.conformance.gathering import ALL_TESTS
-from tests.sharing import GroupScheduling, start_order
+from tests.sharing import GroupScheduling, ends_named_group, start_order
 from tests.suites import is_system_test
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
@@ -88,6 +89,25 @@ def pytest_collection_modifyitems(config, items):
     for item in filter(is_system_test, items):
         item.add_marker(pytest.mark.system)
     items.sort(key=start_order)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Spare the garbage collector from scanning the imported modules and collected tests over and over."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item, nextitem):
+    """Stop a group's servers when it ends. Left idle, they would slow down the rest of the run."""
+    if ends_named_group(item, nextitem):
+        # pytest has no public way to finalize session fixtures early. They start again on their next use.
+        item.session._setupstate.teardown_exact(None)
 
 
 _numbers = itertools.count(1)

@@ -1,6 +1,6 @@
 """How tests are distributed over pytest-xdist workers.
 
-Most of a live test's time is spent waiting, so there are more workers than cores. Tests that share an expensive
+Much of a live test's time is spent waiting, so there are more workers than cores. Tests that share an expensive
 fixture form a group, which runs in one worker so that the fixture starts once. Any other file is a group by itself.
 """
 
@@ -11,6 +11,7 @@ from xdist.scheduler import LoadScopeScheduling
 SHARED_STACK = "shared stack"
 GROUPS = {
     "tests/live/failures/": "failure stack",
+    "tests/cluster/": "secured Kafka cluster",
     "tests/live/test_spark_cluster.py": "Spark cluster",
     "tests/live/": SHARED_STACK,
     "tests/notebooks/": SHARED_STACK,
@@ -27,6 +28,12 @@ def group_of(node_id):
     """The group of a test."""
     path = node_id.partition("::")[0]
     return next((group for prefix, group in GROUPS.items() if path.startswith(prefix)), path)
+
+
+def ends_named_group(item, next_item):
+    """Whether a worker moves on from one of the named groups after this test."""
+    group = group_of(item.nodeid)
+    return group in GROUPS.values() and next_item is not None and group_of(next_item.nodeid) != group
 
 
 def start_order(item):

@@ -29,6 +29,8 @@ def spark_session(local_dir: Path) -> Iterator[SparkSession]:
     builder = (
         builder.config("spark.master", "local[6]")
         .config("spark.driver.extraClassPath", _connector())
+        # Test DataFrames have a few rows, and each of their partitions costs a Python task.
+        .config("spark.default.parallelism", "2")
         .config("spark.local.dir", str(local_dir))
         .config("spark.driver.bindAddress", "127.0.0.1")
         .config("spark.driver.host", "127.0.0.1")

@@ -4,12 +4,21 @@ from __future__ import annotations
 
 SYSTEM_PATHS = (
     "tests/admin/cli/test_up.py",
+    "tests/admin/stack/test_kafka.py",
+    "tests/admin/stack/test_wheel.py",
     "tests/bench/chaos/test_run.py",
+    "tests/cluster/",
     "tests/docs/deployment/",
+    # Every test in these four files starts its own cluster of gateways.
+    "tests/edge/gateway/application_shares/test_on_kafka.py",
+    "tests/edge/gateway/applications/test_on_kafka.py",
+    "tests/edge/gateway/sessions/test_cluster.py",
+    "tests/edge/gateway/shares/test_dispatcher.py",
     "tests/live/failures/",
     "tests/live/test_spark_cluster.py",
     "tests/notebooks/",
     "tests/packaging/",
+    "tests/routing/hooks/test_on_kafka.py",
 )
 
 

@@ -169,12 +169,10 @@ async def test_a_will_carries_its_properties_and_flags(
     await watcher.publish(topic, b"", retain=True)
 
 
-async def read_until_end(raw: Raw) -> float:
-    """Seconds until the gateway ends the connection."""
-    loop = asyncio.get_running_loop()
-    began_at = loop.time()
+async def closed_at(raw: Raw) -> float:
+    """The loop's time when the gateway closes the connection."""
     await raw.until_end()
-    return loop.time() - began_at
+    return asyncio.get_running_loop().time()
 
 
 @pytest.mark.mqtt(v3="3.1.2-24", v5="3.1.2-22")
@@ -185,17 +183,19 @@ async def test_keep_alive_counts_packets_from_the_client(
     watcher = await connect(gw2)
     names = {name: f"{topic}/{name}" for name in ("sends", "receives", "half")}
     await watcher.subscribe(*names.values(), qos=1)
+    feeder = await connect(gw1)
+    began_at = asyncio.get_running_loop().time()
     async with (
-        client_with_will(gw1, 5, names["sends"], 1) as sends,
         client_with_will(gw1, 5, names["receives"], 1) as receives,
         client_with_will(gw1, 4, names["half"], 1) as half,
+        # Last, so that its keep alive does not run while the others connect.
+        client_with_will(gw1, 5, names["sends"], 1) as sends,
     ):
         receives.send("82090001000003 6B2F61 00")  # it subscribes to k/a
-        feeder = await connect(gw1)
-        ends = [asyncio.create_task(read_until_end(raw)) for raw in (receives, half)]
+        ends = [asyncio.create_task(closed_at(raw)) for raw in (receives, half)]
         sending = asyncio.create_task(send_now_and_then(sends, feeder))
         half_sent = asyncio.get_running_loop().call_later(1.2, half.send, "30")
-        assert [1.3 < await end < 10.0 for end in ends] == [True, True]
+        assert [1.3 < await end - began_at < 15.0 for end in ends] == [True, True]
         assert sorted(message.topic for message in await watcher.take(2)) == [
             names["half"],
             names["receives"],

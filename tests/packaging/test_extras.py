@@ -20,7 +20,9 @@ absent = set(sys.argv[1].split(","))
 class Installed(PathFinder):
     @classmethod
     def find_spec(cls, name, path=None, target=None):
-        return None if name.partition(".")[0] in absent else super().find_spec(name, path, target)
+        if name in absent:  # Only a copy that another package ships can be found.
+            path = [folder for folder in sys.path if folder.endswith("_vendor")]
+        return super().find_spec(name, path, target)
 
 sys.meta_path[:] = [BuiltinImporter, FrozenImporter, Installed]
 for name in sys.argv[2:]:

@@ -89,8 +89,8 @@ spec:
           # It listens when it has read the logs that it needs, which takes as long as they are.
           startupProbe:
             httpGet: &takes-messages
-              # Without router or store it takes messages all the same; all gateways would be taken away at once.
-              path: /health/ready?exclude=router&exclude=store
+              # The excluded checks affect the whole cluster: taking this gateway out of the Service would not help.
+              path: /health/ready?exclude=router&exclude=store&exclude=sessions&exclude=shares&exclude=delayed&exclude=application_shares
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 5

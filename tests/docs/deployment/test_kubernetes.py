@@ -18,6 +18,7 @@ from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port
 
 FOLDER = DEPLOY / "kubernetes"
 FOR_CLUSTER_MODE = {"driver-template.yaml", "checkpoint.yaml"}
+CLUSTER_CHECKS = {"router", "store", "sessions", "shares", "delayed", "application_shares"}
 MANIFESTS = sorted(path for path in FOLDER.glob("*.yaml") if path.name != "kustomization.yaml")
 
 
@@ -197,9 +198,7 @@ def test_it_is_asked_for_its_health_and_scraped_where_it_tells(found: Pod) -> No
         assert asked["path"].partition("?")[0] == path
         assert asked["port"] in ports
         left_out = set(re.findall(r"exclude=(\w+)", asked["path"]))
-        assert left_out == (
-            {"router", "store"} if probe[0] == "r" and found.labels["app"] == "gateway" else set()
-        )
+        assert left_out == (CLUSTER_CHECKS if probe[0] == "r" and found.labels["app"] == "gateway" else set())
     assert found.annotations["prometheus.io/port"] == str(METRICS_PORT)
 
 
