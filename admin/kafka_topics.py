@@ -2,33 +2,31 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, replace
 
-from kafka import TopicPartition
-from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient, OffsetSpec
-from kafka.errors import KafkaError, TopicAlreadyExistsError, UnknownTopicOrPartitionError, for_code
-
-from admin.errors import AdminError, KafkaUnavailableError
-from contracts.kafka_topics import KafkaTopic
+from admin.errors import AdminError
+from admin.kafka_errors import admin_errors
+from contracts.kafka_topics import MIN_IN_SYNC, SAFE_IN_SYNC, SAFE_REPLICATION, KafkaTopic, KafkaTopics
+from contracts.topic_overrides import TopicOverrides
+from kafkaio import Kafka
+from kafkaio.topic_admin import TopicAdmin, TopicState
+from kafkaio.topics import configured_overrides, create_topics
 
 SECONDS_TO_ANSWER = 15
-"""How long to try to reach Kafka before saying that it does not answer."""
-SECONDS_TO_LEAD = 60
-"""How long a cluster, which may be busy, may take until all partitions of new topics can be used."""
-BROKER_DEFAULT = -1
-"""As a replication factor: what the cluster is configured to use."""
+"""How long to try to reach Kafka."""
+AUTOMATIC = -1
+"""As a replication factor: that of `tbmq.msg.all`, or the safest that the cluster allows if it does not exist yet."""
 
 
 @dataclass(frozen=True)
 class Difference:
-    """What is not as it must be about one Kafka topic."""
+    """One way in which a topic differs from its specification."""
 
     topic: str
     setting: str
-    """`topic` (it is missing), `partitions`, or the name of a topic setting."""
+    """`topic` (it is missing), `partitions`, `replication factor`, or the name of a topic setting."""
     wanted: str
     found: str
 
@@ -36,8 +34,23 @@ class Difference:
 class TopicAdministration:
     """One connection to a cluster's administration."""
 
-    def __init__(self, client: KafkaAdminClient) -> None:
-        self._client = client
+    def __init__(self, admin: TopicAdmin, overrides: TopicOverrides) -> None:
+        self.admin = admin
+        self.overrides = overrides
+
+    def states(self, names: KafkaTopics) -> dict[str, TopicState]:
+        """All topics under the prefix.
+
+        Raises:
+            AdminError: Their settings cannot be read.
+        """
+        found = self.admin.describe(self.admin.names(f"{names.prefix}."))
+        for state in found.values():
+            if not state.effective:
+                raise AdminError(
+                    f"Cannot read the settings of {state.name}: grant this user DescribeConfigs on it."
+                )
+        return found
 
     def existing(self, names: Iterable[str] | None = None, prefix: str = "") -> list[KafkaTopic]:
         """Return the topics that exist, with the settings that differ from the cluster's defaults, by name.
@@ -46,100 +59,48 @@ class TopicAdministration:
             names: Only these; a name that does not exist is left out.
             prefix: Only topics whose names begin so.
         """
-        wanted = None if names is None else set(names)
-        partitions = {
-            topic["name"]: len(topic["partitions"])
-            for topic in self._client.describe_topics()
-            if topic["name"].startswith(prefix) and (wanted is None or topic["name"] in wanted)
-        }
-        if not partitions:
-            return []
-        resources = [ConfigResource(ConfigResourceType.TOPIC, name) for name in sorted(partitions)]
-        settings = self._client.describe_configs(resources).get("topic", {})
-        return [
-            KafkaTopic(
-                name,
-                partitions[name],
-                {key: str(entry["value"]) for key, entry in sorted(settings.get(name, {}).items())},
-            )
-            for name in sorted(partitions)
-        ]
+        found = self.admin.describe(self.admin.names(prefix) if names is None else set(names))
+        return [state.topic for state in found.values() if state.name.startswith(prefix)]
 
-    def create(self, topics: Sequence[KafkaTopic], replication_factor: int = BROKER_DEFAULT) -> list[str]:
-        """Create those that are missing; leave the others as they are. Return the names of the new ones.
-
-        All of them can be used then: whoever starts next need not wait until somebody leads their partitions.
-
-        Raises:
-            AdminError: Kafka refused one.
-        """
-        present = {topic.name for topic in self.existing(topic.name for topic in topics)}
+    def create(self, topics: Sequence[KafkaTopic], replication_factor: int = AUTOMATIC) -> list[str]:
+        """Create the missing topics of one prefix, and wait until they can be used. Return their names."""
+        present = set(self.admin.names())
         missing = [topic for topic in topics if topic.name not in present]
         if not missing:
             return []
-        answers = self._client.create_topics(
-            {
-                topic.name: {
-                    "num_partitions": topic.partitions,
-                    "replication_factor": replication_factor,
-                    "configs": topic.config,
-                }
-                for topic in missing
-            },
-            raise_errors=False,
-        )
-        created = []
-        for answer in answers["topics"]:
-            error = for_code(answer["error_code"])
-            if answer["error_code"] == 0:
-                created.append(answer["name"])
-            elif error is not TopicAlreadyExistsError:  # Somebody else was quicker: as good.
-                why = answer.get("error_message") or error.__name__
-                raise AdminError(f"Kafka did not create the topic {answer['name']}: {why}")
-        self._await_leaders(missing)
-        return created
+        names = [topic.name for topic in missing]
+        replication = None
+        if (
+            replication_factor != AUTOMATIC
+            or KafkaTopics(names[0].partition(".")[0]).publishes not in present
+        ):
+            replication, config = self._durability(names[0], replication_factor)
+            missing = [replace(topic, config=config | topic.config) for topic in missing]
+        create_topics(self.admin.connection, missing, replication, overrides=self.overrides)
+        self.admin.await_leaders(names)
+        return names
 
-    def _await_leaders(self, topics: Sequence[KafkaTopic]) -> None:
-        """Wait until all partitions answer: that they have a leader is known before it knows it itself.
-
-        Raises:
-            KafkaError: They still do not.
-        """
-        until = time.monotonic() + SECONDS_TO_LEAD
-        names = [topic.name for topic in topics]
-        self._client.wait_for_topics(names, timeout_ms=1_000 * SECONDS_TO_LEAD)
-        places = {
-            TopicPartition(topic["name"], partition["partition_index"]): OffsetSpec.LATEST
-            for topic in self._client.describe_topics(names)
-            for partition in topic["partitions"]  # who was quicker may have made another number of them
-        }
-        while True:
-            try:
-                self._client.list_partition_offsets(places)
-                return
-            except KafkaError as error:
-                if not error.retriable or time.monotonic() > until:
-                    raise
-            time.sleep(0.1)
+    def _durability(self, name: str, replication: int) -> tuple[int, dict[str, str]]:
+        """The replication factor of a new topic, and `min.insync.replicas` if the cluster's default is too low."""
+        defaults = self.admin.validate(name)
+        default, in_sync = defaults or (AUTOMATIC, 1)
+        # If Kafka rejects its own default, brokers are missing: let the creation fail rather than settle for less.
+        if replication == AUTOMATIC and defaults:
+            # Ask the controller instead of counting brokers: it also knows those that are down at the moment.
+            higher = range(SAFE_REPLICATION, max(default, 1), -1)
+            replication = next((count for count in higher if self.admin.validate(name, count)), default)
+        is_unsafe = replication >= SAFE_REPLICATION and in_sync < SAFE_IN_SYNC
+        return replication, {MIN_IN_SYNC: str(SAFE_IN_SYNC)} if is_unsafe else {}
 
     def remove(self, name: str) -> bool:
-        """Remove one; False if there is none.
-
-        Raises:
-            AdminError: Kafka refused.
-        """
-        [answer] = self._client.delete_topics([name], raise_errors=False)["topics"]
-        error = for_code(answer["error_code"])
-        if error is UnknownTopicOrPartitionError:
-            return False
-        if answer["error_code"] != 0:
-            raise AdminError(f"Kafka did not remove the topic {name}: {error.__name__}")
-        return True
+        """Delete a topic; False if there is none."""
+        return bool(self.admin.delete([name]))
 
     def differences(self, topics: Sequence[KafkaTopic]) -> list[Difference]:
         """Compare what exists with what must exist; an empty list says that all is well."""
         existing = {topic.name: topic for topic in self.existing(topic.name for topic in topics)}
-        return [difference for topic in topics for difference in compare(topic, existing.get(topic.name))]
+        wanted = map(self.overrides.apply, topics)
+        return [difference for topic in wanted for difference in compare(topic, existing.get(topic.name))]
 
 
 def compare(wanted: KafkaTopic, found: KafkaTopic | None) -> Iterator[Difference]:
@@ -156,44 +117,15 @@ def compare(wanted: KafkaTopic, found: KafkaTopic | None) -> Iterator[Difference
             yield Difference(wanted.name, setting, value, found.config.get(setting, "the cluster's default"))
 
 
-def connect(bootstrap: str, seconds: float | None = None) -> KafkaAdminClient:
-    """A connection to a cluster's administration; close it at the end.
-
-    Args:
-        bootstrap: `host:port,host:port`.
-        seconds: How long Kafka may take to answer.
-
-    Raises:
-        KafkaUnavailableError: Kafka does not answer there.
-    """
-    patience_ms = round(1000 * (SECONDS_TO_ANSWER if seconds is None else seconds))
-    try:
-        return KafkaAdminClient(
-            bootstrap_servers=bootstrap.split(","),
-            client_id="sluicemq-admin",
-            bootstrap_timeout_ms=patience_ms,
-            request_timeout_ms=patience_ms,
-        )
-    except (KafkaError, OSError, ValueError) as error:
-        raise KafkaUnavailableError(
-            f"No Kafka answers at {bootstrap}: check the address and that it runs."
-        ) from error
-
-
 @contextmanager
-def topic_administration(bootstrap: str) -> Iterator[TopicAdministration]:
-    """Connect to a cluster's administration for the length of the block.
-
-    Args:
-        bootstrap: `host:port,host:port`.
+def topic_administration(
+    kafka: Kafka, overrides: TopicOverrides | None = None, seconds: float = SECONDS_TO_ANSWER
+) -> Iterator[TopicAdministration]:
+    """Connect within `seconds`, for the length of the block; `overrides` defaults to `SLUICEMQ_TOPIC_CONFIG`.
 
     Raises:
-        KafkaUnavailableError: Kafka does not answer there, or stopped answering.
+        KafkaUnavailableError: Kafka does not answer, or stopped answering.
+        AdminError: Kafka rejected a request.
     """
-    client = connect(bootstrap)
-    try:
-        yield TopicAdministration(client)
-    except KafkaError as error:
-        raise KafkaUnavailableError(f"Kafka at {bootstrap} could not do that: {error}") from error
-    finally:
-        client.close()
+    with admin_errors(), closing(TopicAdmin(kafka, seconds)) as admin:
+        yield TopicAdministration(admin, overrides or configured_overrides())

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from admin.errors import AdminError
-from admin.kafka_topics import BROKER_DEFAULT, TopicAdministration
+from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.application_shares import filter_of
 from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
@@ -112,7 +112,7 @@ class ShareEntities:
     names: KafkaTopics
     stored: SharedSubscriptions | None = None
     """The database's; None: there is no database."""
-    replication_factor: int = BROKER_DEFAULT
+    replication_factor: int = AUTOMATIC
     properties: str = ""
     """Settings of Kafka topics that are made, `name:value;name:value`."""
     tell: Callable[[str], None] = field(default=lambda _: None)

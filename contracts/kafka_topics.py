@@ -36,6 +36,14 @@ _SETTING = re.compile(r"[a-z][a-z0-9.]*")
 _DAY_MS = 86_400_000
 _HOUR_MS = _DAY_MS // 24
 
+TOMBSTONE_RETENTION_MS = _DAY_MS
+"""A reader that falls behind by less than this sees every deletion."""
+RETAINED_COMPACTION_LAG_MS = _HOUR_MS
+"""Compaction keeps a key's newest record, which need not be the valid one; gateways have this long to rewrite it."""
+MIN_IN_SYNC = "min.insync.replicas"
+SAFE_REPLICATION, SAFE_IN_SYNC = 3, 2
+"""The fewest replicas, and in-sync replicas, with which a failed broker neither blocks writes nor loses records."""
+
 
 @dataclass(frozen=True)
 class KafkaTopic:
@@ -199,8 +207,12 @@ class KafkaTopics:
             share_partitions: Of `shares` and `share_states`. To change it later would move groups to others.
             retained_partitions: Of `retained`. To change it later would give a topic two partitions.
         """
-        # A tombstone is kept for a day: a gateway or reader that was away for less reads it before it goes.
-        compacted = {"cleanup.policy": "compact", "delete.retention.ms": str(_DAY_MS)}
+        compacted = {
+            "cleanup.policy": "compact",
+            "delete.retention.ms": str(TOMBSTONE_RETENTION_MS),
+            # Kafka never compacts the active segment (1 GiB by default), and a gateway that starts reads all of it.
+            "segment.bytes": str(16 << 20),
+        }
         session_bytes = {"max.message.bytes": str(MAX_SESSION_RECORD_BYTES)}
         return [
             KafkaTopic(
@@ -226,16 +238,13 @@ class KafkaTopics:
                 compacted | {"max.message.bytes": str(MAX_PUBLISH_RECORD_BYTES)},
             ),
             KafkaTopic(self.share_states, share_partitions, compacted | session_bytes),
-            # Compaction keeps the newest record of a topic, which need not be the one that counts: the lag gives the
-            # gateways time to append that one again. What is not compacted, a gateway that starts reads for nothing: so
-            # segments, of which the last never is, are small.
             KafkaTopic(
                 self.retained,
                 retained_partitions,
                 compacted
                 | {
                     "max.message.bytes": str(MAX_ROUTED_RECORD_BYTES),
-                    "min.compaction.lag.ms": str(_HOUR_MS),
+                    "min.compaction.lag.ms": str(RETAINED_COMPACTION_LAG_MS),
                     "segment.bytes": str(64 << 20),
                 },
             ),
@@ -250,7 +259,7 @@ class KafkaTopics:
             # A trace is looked at while it runs, and runs for an hour at most.
             KafkaTopic(self.traces, 1, {"retention.ms": str(_HOUR_MS)}),
             KafkaTopic(self.trace_steps, 1, {"retention.ms": str(_HOUR_MS)}),
-            # Whoever looks reads all of it: so segments, of which the last is never compacted, are small.
+            # Every `sluicemq status` reads all of it.
             KafkaTopic(
                 self.states,
                 1,

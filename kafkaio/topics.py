@@ -1,68 +1,228 @@
-"""Creates and describes topics."""
+"""Creates topics and looks them up. Every component creates topics here, so all get the same replication."""
 
 from __future__ import annotations
 
+import logging
+import os
 import time
-from collections.abc import Iterable
-from concurrent.futures import wait
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import TypeVar
 
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import (
+    AdminClient,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    ResourceType,
+    TopicMetadata,
+)
 from confluent_kafka.cimpl import NewTopic
 
-from contracts.kafka_topics import (
-    DEFAULT_PREFIX,
-    KafkaTopic,
-)
+from contracts.errors import ContractError
+from contracts.kafka_topics import DEFAULT_PREFIX, MIN_IN_SYNC, KafkaTopic, KafkaTopics
+from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio.clients import START_TIMEOUT, new_admin
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
+from kafkaio.connection import Kafka, resolve
+from kafkaio.errors import KafkaConfigError, KafkaNotReadyError
 
-_TELL = 0.5  # seconds after which it is told that Kafka does not answer yet
-_TOPIC_APPEARS = 3.0  # seconds until a broker knows a topic that another, or it itself, has just made
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+_TOPIC_APPEARS = 3.0  # seconds until every broker knows a new topic
+_PAUSE = 0.1
+_SINGLE_LOOKUPS = 8  # for more topics, one listing of the whole cluster is cheaper than a request each
+_SETTING_REMEDY = f"change or leave out that setting with --topic-config or {OVERRIDES_VARIABLE}"
+_REMEDIES = {
+    KafkaError.INVALID_CONFIG: _SETTING_REMEDY,
+    KafkaError.POLICY_VIOLATION: _SETTING_REMEDY,
+    KafkaError.INVALID_REQUEST: _SETTING_REMEDY,
+    KafkaError.INVALID_PARTITIONS: "choose another number of partitions",
+    KafkaError.INVALID_REPLICATION_FACTOR: "start the missing brokers, or choose a lower replication factor",
+    KafkaError.TOPIC_EXCEPTION: "choose another name",
+    KafkaError.TOPIC_AUTHORIZATION_FAILED: "grant this user Create on the topic prefix",
+    KafkaError.CLUSTER_AUTHORIZATION_FAILED: "grant this user Create on the topic prefix",
+}
+"""By error code, the failures to create a topic that a retry does not cure."""
+
+
+class TopicRejectedError(KafkaNotReadyError):
+    """Kafka rejected a request about a topic, and will do so until an operator intervenes."""
+
+
+def configured_overrides() -> TopicOverrides:
+    """The overrides in `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError if one is invalid."""
+    try:
+        return TopicOverrides.parse(os.environ.get(OVERRIDES_VARIABLE, ""))
+    except ContractError as error:
+        raise KafkaConfigError(f"{OVERRIDES_VARIABLE}: {error}.") from None
 
 
 def partition_count(kafka: Kafka, topic: str) -> int:
-    """How many partitions a Kafka topic has.
+    """How many partitions a topic has.
 
     Raises:
         KafkaNotReadyError: Kafka does not answer, or has no such topic.
     """
-    patience = time.monotonic() + _TOPIC_APPEARS
-    while True:
-        admin = new_admin(kafka)
-        try:
-            found = admin.list_topics(topic, timeout=START_TIMEOUT).topics[topic]
-        except KafkaException as error:
-            raise KafkaNotReadyError(f"Kafka at {kafka} does not answer: {error.args[0].str()}") from None
-        if found.error is None:
-            return len(found.partitions)
-        if time.monotonic() > patience:
-            prefix = topic.partition(".")[0]
-            own_prefix = "" if prefix == DEFAULT_PREFIX else f" --topic-prefix {prefix}"
-            raise KafkaNotReadyError(
-                f"Kafka at {kafka} has no topic {topic}: run `sluicemq topics create --kafka {kafka}{own_prefix}`, "
-                "which makes all that are missing, as after an upgrade, and leaves the others alone"
-            )
-        time.sleep(0.1)
+    return len(_Requests(kafka, START_TIMEOUT).require(topic).partitions)
 
 
-def create_topics(kafka: Kafka, topics: Iterable[KafkaTopic], replication: int = -1) -> None:
-    """Create the topics that are not there yet, with the cluster's default replication.
+def create_topics(
+    kafka: Kafka,
+    topics: Iterable[KafkaTopic],
+    replication: int | None = None,
+    *,
+    like: str | None = None,
+    overrides: TopicOverrides | None = None,
+    seconds: float = START_TIMEOUT,
+) -> None:
+    """Create the topics that are missing, and leave the others unchanged.
+
+    The replication is never lowered because a broker is down: KRaft also places replicas on stopped brokers.
+
+    Args:
+        kafka: The cluster.
+        topics: Topics of one prefix.
+        replication: Replicas of each partition; None copies these and `min.insync.replicas` from `like`.
+        like: An existing topic; by default `<prefix>.msg.all`.
+        overrides: By default those of `SLUICEMQ_TOPIC_CONFIG`.
+        seconds: How long to keep trying.
 
     Raises:
-        KafkaNotReadyError: Kafka does not answer, or refuses.
+        KafkaNotReadyError: Kafka does not answer, `like` is missing, or a topic is rejected.
+        KafkaConfigError: `SLUICEMQ_TOPIC_CONFIG` is invalid.
     """
-    admin = new_admin(kafka, logged=True)
-    wanted = [
-        NewTopic(t.name, t.partitions, replication_factor=replication, config=dict(t.config)) for t in topics
+    overrides = overrides or configured_overrides()
+    wanted = {topic.name: topic for topic in topics}
+    if not wanted:
+        return
+    requests = _Requests(kafka, seconds)
+    inherited = {}
+    if replication is None:
+        wanted = {name: wanted[name] for name in requests.missing(wanted)}
+        if not wanted:
+            return
+        like = like or KafkaTopics(min(wanted).partition(".")[0]).publishes
+        replication = min(len(one.replicas) for one in requests.require(like).partitions.values())
+        in_sync = requests.setting([like], MIN_IN_SYNC).get(like)
+        if in_sync and ConfigSource(in_sync.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG:
+            inherited[MIN_IN_SYNC] = str(in_sync.value)
+    new = [overrides.apply(replace(topic, config=inherited | topic.config)) for topic in wanted.values()]
+    requests.create(new, replication)
+
+
+def check_cleanup_policies(kafka: Kafka, topics: KafkaTopics) -> None:
+    """Verify that the shared topics with state are compacted, and those with messages are not.
+
+    Raises:
+        KafkaNotReadyError: Kafka would delete records that are still needed, or does not answer.
+    """
+    wanted = {topic.name: topic.config.get("cleanup.policy", "delete") for topic in topics.shared()}
+    found = _Requests(kafka, START_TIMEOUT).setting(wanted, "cleanup.policy")
+    wrong = [
+        f"{name} ({entry.value} instead of {wanted[name]})"
+        for name, entry in found.items()
+        if entry.value != wanted[name]
     ]
-    for name, created in admin.create_topics(wanted, request_timeout=START_TIMEOUT).items():
-        while not wait([created], timeout=_TELL).done:
-            admin.poll(0)  # says why it takes so long
-        try:
-            created.result()
-        except KafkaException as error:
-            if error.args[0].name() != "TOPIC_ALREADY_EXISTS":
+    if wrong:
+        raise KafkaNotReadyError(
+            f"Kafka would delete data because of the cleanup.policy of {', '.join(wrong)}:"
+            f" run `{topics_command('repair', kafka, topics.prefix)}`"
+        )
+
+
+def topics_command(action: str, kafka: Kafka, prefix: str) -> str:
+    """The `sluicemq topics` command line for this cluster, for use in messages."""
+    connection = resolve(kafka)
+    config = f" --kafka-config {connection.config_file}" if connection.config_file else ""
+    own_prefix = "" if prefix == DEFAULT_PREFIX else f" --topic-prefix {prefix}"
+    return f"sluicemq topics {action} --kafka {connection}{config}{own_prefix}"
+
+
+class _Requests:
+    """Admin requests that are retried until one common deadline, then raise KafkaNotReadyError."""
+
+    def __init__(self, kafka: Kafka, seconds: float) -> None:
+        self._kafka = resolve(kafka)
+        self._deadline = time.monotonic() + seconds
+        self._admin = new_admin(self._kafka, logged=True)
+
+    def require(self, topic: str) -> TopicMetadata:
+        deadline = None
+        while (found := self._metadata(topic)[topic]).error is not None:
+            if found.error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                raise TopicRejectedError(f"Kafka denies access to {topic}: grant this user Describe on it")
+            deadline = deadline or min(self._deadline - _PAUSE, time.monotonic() + _TOPIC_APPEARS)
+            if time.monotonic() >= deadline:
+                command = topics_command("create", self._kafka, topic.partition(".")[0])
                 raise KafkaNotReadyError(
-                    f"Kafka at {kafka} did not create {name}: {error.args[0].str()}"
-                ) from None
+                    f"Kafka at {self._kafka} has no topic {topic}: run `{command}`, which creates only missing topics"
+                )
+            time.sleep(_PAUSE)
+        return found
+
+    def missing(self, topics: Collection[str]) -> list[str]:
+        if len(topics) > _SINGLE_LOOKUPS:
+            present = self._metadata(None)
+            return [name for name in topics if name not in present]
+        return [name for name in topics if self._metadata(name)[name].error is not None]
+
+    def setting(self, topics: Collection[str], name: str) -> dict[str, ConfigEntry]:
+        """One setting of each topic that exists and may be described."""
+
+        def describe(admin: AdminClient, timeout: float) -> dict[str, ConfigEntry]:
+            resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
+            found, denied = {}, []
+            for resource, result in admin.describe_configs(resources, request_timeout=timeout).items():
+                try:
+                    if entry := result.result().get(name):
+                        found[resource.name] = entry
+                except KafkaException as error:
+                    if error.args[0].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                        denied.append(resource.name)
+                    elif error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                        raise
+            if denied:
+                log.warning("Cannot read %s of %s: grant this user DescribeConfigs", name, ", ".join(denied))
+            return found
+
+        return self._retry(describe)
+
+    def create(self, topics: Sequence[KafkaTopic], replication: int) -> None:
+        def request(admin: AdminClient, timeout: float) -> None:
+            new = [NewTopic(one.name, one.partitions, replication, config=one.config) for one in topics]
+            for name, result in admin.create_topics(new, request_timeout=timeout).items():
+                try:
+                    result.result()
+                except KafkaException as error:
+                    code, reason = error.args[0].code(), error.args[0].str()
+                    if code in _REMEDIES:
+                        raise TopicRejectedError(
+                            f"Kafka did not create the topic {name} ({reason}): {_REMEDIES[code]}"
+                        ) from None
+                    if code != KafkaError.TOPIC_ALREADY_EXISTS:
+                        raise
+
+        self._retry(request)
+
+    def _metadata(self, topic: str | None) -> dict[str, TopicMetadata]:
+        return self._retry(lambda admin, timeout: admin.list_topics(topic, timeout=timeout).topics)
+
+    def _retry(self, request: Callable[[AdminClient, float], T]) -> T:
+        # Short at first, to get away from a frozen broker; then longer, in case the cluster is only slow.
+        timeout = self._kafka.timeout_ms / 2_000
+        while True:
+            try:
+                return request(self._admin, max(_PAUSE, min(timeout, self._deadline - time.monotonic())))
+            except KafkaException as error:
+                self._admin.poll(0)  # logs why connections fail
+                if time.monotonic() >= self._deadline:
+                    raise KafkaNotReadyError(
+                        f"Kafka at {self._kafka} does not answer: {error.args[0].str()}"
+                    ) from None
+            time.sleep(_PAUSE)
+            timeout += 1.0
+            # A client sends all admin requests to the one broker that it takes for the controller.
+            self._admin = new_admin(self._kafka, logged=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -10,10 +11,19 @@ import typer
 from admin.cli.addresses import parse_address
 from admin.cli.console import tell
 from admin.cli.identity_database import DatabaseUrl, plain_errors
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    TopicPrefix,
+    checked_connection,
+    topic_names,
+    topic_overrides,
+)
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX
+from kafkaio import KafkaConnection
+from kafkaio.connection import CONFIG_VARIABLE
 from stores.errors import StoreUrlError
 from telemetry.addresses import http_url
 from telemetry.health import Asked
@@ -45,15 +55,14 @@ def administration(
             show_default="none: only what the database of identity has is served",
         ),
     ] = None,
-    topic_prefix: Annotated[
-        str, typer.Option(envvar="TB_KAFKA_TOPIC_PREFIX", help="First part of all Kafka topic names.")
-    ] = DEFAULT_PREFIX,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     store: Annotated[
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
             help="URL of the store of persistent sessions, as the sink has it.",
-            show_default="none: what waits for a client is not told",
+            show_default="none: queued-message counts are unavailable",
         ),
     ] = None,
     message_store: Annotated[
@@ -61,7 +70,7 @@ def administration(
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
             help="URL of the message store, as its sink has it.",
-            show_default="none: how far that is is not told",
+            show_default="none: its lag is unavailable",
         ),
     ] = None,
     statistics_store: Annotated[
@@ -94,14 +103,21 @@ def administration(
     host, port = parse_address(listen)
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     configure_logs(telemetry.log_format, telemetry.log_level, part="admin")
+    names, connection = topic_names(topic_prefix), None
+    topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
+    if kafka or kafka_config or os.environ.get(CONFIG_VARIABLE):
+        followed = [names.sessions, names.subscriptions, names.retained, names.states, names.command_answers]
+        connection = checked_connection(
+            kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]
+        )
     with plain_errors():
         opened = open_database(database)
     clients = cluster = None
     try:
-        if kafka is not None:
-            clients = _open_clients(kafka, topic_prefix, store)
+        if connection is not None:
+            clients = _open_clients(connection, topic_prefix, store)
             cluster = ObservedCluster(
-                ClusterSettings(kafka, topic_prefix, SinkUrls(store, message_store, statistics_store))
+                ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
         services = Services(opened, clients=clients, cluster=cluster)
         if services.users.count() == 0:
@@ -137,7 +153,7 @@ def administration(
         opened.close()
 
 
-def _open_clients(kafka: str, prefix: str, store: str | None) -> AdministeredClients:
+def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> AdministeredClients:
     """Begin to follow a cluster's clients, whether it answers yet or not.
 
     Raises:

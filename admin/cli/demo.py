@@ -6,14 +6,25 @@ import asyncio
 import shutil
 import signal
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from admin.cli.console import out, tell
+from admin.cli.kafka_options import (
+    ExistingKafka,
+    KafkaConfig,
+    TopicConfig,
+    existing_cluster,
+    topic_names,
+    topic_overrides,
+)
+from admin.demo.topics import random_prefix, temporary_topics
 from admin.errors import AdminError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from contracts.kafka_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "traveller", "application"
 """Client ids of those whose sessions outlive their connections."""
@@ -22,6 +33,13 @@ _DEVICE, _APPLICATION = "traveller", "application"
 def demo(
     messages: Annotated[int, typer.Option(min=1, max=17_000, help="How many readings to replay.")] = 5_000,
     rate: Annotated[int, typer.Option(min=1, help="Messages a second.")] = 200,
+    kafka: ExistingKafka = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: Annotated[
+        str,
+        typer.Option(help="With --kafka: how the demo's topic prefix begins. A random suffix is appended."),
+    ] = "sluicemq-demo",
+    topic_config: TopicConfig = None,
 ) -> None:
     """Replay real weather through a whole stack, and check every delivery.
 
@@ -31,19 +49,34 @@ def demo(
     DEVICE begins on the third, goes offline, comes back on the second, and on the third again, which is then killed; an
     APPLICATION is stopped and resumes on the first. Exit status 1 when anything was
     lost, late, doubled or altered.
+
+    With `--kafka` or `--kafka-config` it uses an existing cluster, with topics of its own that it deletes at the end.
     """
-    # Clean-up belongs to the end of the blocks below, also when it is not Ctrl-C that asks for the end.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    data = Path(tempfile.mkdtemp(prefix="sluicemq-demo-"))
-    keep = False
-    try:
+    overrides = topic_overrides(topic_config)
+    prefix = topic_names(random_prefix(topic_prefix)).prefix
+    connection = existing_cluster(kafka, kafka_config)
+    for number in (signal.SIGTERM, signal.SIGHUP):  # Clean up as after Ctrl-C.
+        signal.signal(number, signal.default_int_handler)
+    with temporary_topics(connection, prefix, tell) if connection else nullcontext():
         options = StackOptions(
-            data, gateways=3, gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": _APPLICATION}
+            Path(tempfile.mkdtemp(prefix="sluicemq-demo-")),
+            gateways=3,
+            gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": _APPLICATION},
+            kafka=connection,
+            topic_prefix=prefix if connection else DEFAULT_PREFIX,
+            topic_overrides=overrides,
         )
+        _run_on_new_stack(messages, rate, options)
+
+
+def _run_on_new_stack(messages: int, rate: int, options: StackOptions) -> None:
+    """Run the demo, then delete the data folder unless it failed."""
+    data, keep = options.data, False
+    try:
         with embedded_stack(options, tell) as stack:
             keep = not _run(messages, rate, stack)
     except (AdminError, OSError) as error:
-        keep = True
+        keep = (data / "logs").exists()
         raise error if isinstance(error, AdminError) else AdminError(f"The demo failed: {error}.") from error
     finally:
         if keep:

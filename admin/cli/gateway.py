@@ -7,6 +7,12 @@ from typing import Annotated, Any
 import typer
 
 from admin.cli.addresses import parse_address
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    KafkaServers,
+    load_connection,
+    topic_overrides,
+)
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 
@@ -18,9 +24,8 @@ def gateway(
             envvar="TB_SERVICE_ID", help="This gateway's id: stable over restarts, unlike any other's."
         ),
     ],
-    kafka: Annotated[
-        str, typer.Option(envvar="TB_KAFKA_SERVERS", help="Kafka bootstrap servers, HOST:PORT,HOST:PORT.")
-    ],
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     listen: Annotated[
         str | None, typer.Option(help="Address to accept MQTT clients on.", show_default="127.0.0.1:1883")
     ] = None,
@@ -71,8 +76,14 @@ def gateway(
     from stores import StoreError
     from telemetry.logs import configure_logs
 
+    connection = load_connection(kafka, kafka_config)
+    topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
     # What is not given here, the configuration takes from the environment.
-    given: dict[str, Any] = {"node": node, "kafka": kafka}
+    given: dict[str, Any] = {
+        "node": node,
+        "kafka": connection.bootstrap,
+        "kafka_config": connection.config_file,
+    }
     if listen is not None:
         given["host"], given["port"] = parse_address(listen)
         given["tcp_enabled"] = True

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -16,12 +17,17 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cli.console import out, tell
 from admin.cli.identity_database import OptionalDatabaseUrl, identity_database
-from admin.cli.topics import Kafka, Prefix
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    KafkaServers,
+    TopicPrefix,
+    checked_connection,
+    topic_names,
+)
 from admin.errors import AdminError, UsageError
-from admin.kafka_topics import BROKER_DEFAULT, topic_administration
+from admin.kafka_topics import AUTOMATIC, topic_administration
 from admin.share_entities import DEFAULT_PARTITIONS, ShareEntities, entity_topic
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX
 
 if TYPE_CHECKING:  # imported when a database is opened: without one, its libraries are not waited for
     from identity.shared_subscriptions import SharedSubscriptions
@@ -33,7 +39,7 @@ app = typer.Typer(
 Filter = Annotated[str, typer.Argument(help="The topic filter, without $share/GROUP/.")]
 ReplicationFactor = Annotated[
     int | None,
-    typer.Option(min=1, help="Copies of each partition.", show_default="the cluster's default"),
+    typer.Option(min=1, help="Replicas of each partition.", show_default="that of tbmq.msg.all"),
 ]
 Properties = Annotated[
     str,
@@ -47,7 +53,8 @@ Properties = Annotated[
 @app.command()
 def create(
     filter: Filter,
-    kafka: Kafka,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     partitions: Annotated[
         int | None,
         typer.Option(
@@ -58,14 +65,14 @@ def create(
     ] = None,
     replication_factor: ReplicationFactor = None,
     properties: Properties = "",
-    topic_prefix: Prefix = DEFAULT_PREFIX,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
     """Make what applications need to share subscriptions to a filter; all groups on it use the same."""
     entity_topic(
-        _names(topic_prefix), filter, properties=properties
+        topic_names(topic_prefix), filter, properties=properties
     )  # what can't be is told before Kafka is asked
-    with _opened(kafka, topic_prefix, database, replication_factor, properties) as entities:
+    with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
         present = entities.create(filter, partitions)
     if partitions is not None and present.partitions != partitions:
         tell(f"It has {present.partitions} partitions, not {partitions}, and keeps them.")
@@ -73,10 +80,13 @@ def create(
 
 @app.command("list")
 def list_entities(
-    kafka: Kafka, topic_prefix: Prefix = DEFAULT_PREFIX, database: OptionalDatabaseUrl = None
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    database: OptionalDatabaseUrl = None,
 ) -> None:
     """List what there is; where a filter's name is a hash, only a database knows the filter."""
-    with _opened(kafka, topic_prefix, database) as entities:
+    with _opened(kafka, kafka_config, topic_prefix, database) as entities:
         found, stored = entities.list(), entities.stored
     columns: list[str | Column] = ["filter", "partitions", Column("Kafka topic", no_wrap=True)]
     table = Table(*columns) if stored is None else Table(*columns, "amiss")
@@ -90,10 +100,11 @@ def list_entities(
 
 @app.command()
 def mend(
-    kafka: Kafka,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     replication_factor: ReplicationFactor = None,
     properties: Properties = "",
-    topic_prefix: Prefix = DEFAULT_PREFIX,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
     """Bring Kafka and the database into agreement; nothing is removed.
@@ -103,7 +114,7 @@ def mend(
     """
     if database is None:
         raise UsageError("There is no database to agree with: set SLUICEMQ_DATABASE, or give --database.")
-    with _opened(kafka, topic_prefix, database, replication_factor, properties) as entities:
+    with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
         mended = entities.mend()
     if mended.unknown:
         raise AdminError(
@@ -116,11 +127,15 @@ def mend(
 
 @app.command()
 def remove(
-    filter: Filter, kafka: Kafka, topic_prefix: Prefix = DEFAULT_PREFIX, database: OptionalDatabaseUrl = None
+    filter: Filter,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    database: OptionalDatabaseUrl = None,
 ) -> None:
     """Remove it, and all messages that no group has taken yet; who has subscribed gets no more."""
-    entity_topic(_names(topic_prefix), filter)
-    with _opened(kafka, topic_prefix, database) as entities:
+    entity_topic(topic_names(topic_prefix), filter)
+    with _opened(kafka, kafka_config, topic_prefix, database) as entities:
         name = entities.remove(filter)
     if name is None:
         raise AdminError(f"There is nothing for {filter}: `sluicemq share list` shows what there is.")
@@ -139,17 +154,14 @@ def _stored(url: str | None) -> Iterator[SharedSubscriptions | None]:
 
 @contextmanager
 def _opened(
-    kafka: str, prefix: str, database: str | None, replication_factor: int | None = None, properties: str = ""
+    kafka: str | None,
+    kafka_config: Path | None,
+    prefix: str,
+    database: str | None,
+    replication_factor: int | None = None,
+    properties: str = "",
 ) -> Iterator[ShareEntities]:
-    names = _names(prefix)
-    with _stored(database) as stored, topic_administration(kafka) as administration:
-        yield ShareEntities(
-            administration, names, stored, replication_factor or BROKER_DEFAULT, properties, tell
-        )
-
-
-def _names(prefix: str) -> KafkaTopics:
-    try:
-        return KafkaTopics(prefix)
-    except ContractError as error:
-        raise AdminError(f"{error}.") from error
+    names = topic_names(prefix)
+    connection = checked_connection(kafka, kafka_config)
+    with _stored(database) as stored, topic_administration(connection) as administration:
+        yield ShareEntities(administration, names, stored, replication_factor or AUTOMATIC, properties, tell)

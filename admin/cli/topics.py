@@ -1,4 +1,4 @@
-"""`sluicemq topics`: create, check and describe the Kafka topics."""
+"""`sluicemq topics`: create, check, repair and describe the Kafka topics."""
 
 from __future__ import annotations
 
@@ -8,15 +8,26 @@ import typer
 from rich.table import Column, Table
 
 from admin.cli.console import out, tell
-from admin.errors import AdminError
-from admin.kafka_topics import BROKER_DEFAULT, Difference, topic_administration
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    KafkaServers,
+    TopicConfig,
+    TopicPrefix,
+    checked_connection,
+    topic_names,
+    topic_overrides,
+)
+from admin.errors import UsageError
+from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
+from admin.topic_audit import ADVISORY, TopicAudit, shared_topics
+from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopic, KafkaTopics
 
-app = typer.Typer(help="Create, check and describe the Kafka topics of a cluster.", no_args_is_help=True)
+app = typer.Typer(
+    help="Create, check, repair and describe the Kafka topics of a cluster.", no_args_is_help=True
+)
 
-Kafka = Annotated[str, typer.Option(help="Kafka bootstrap servers, HOST:PORT,HOST:PORT.")]
-Prefix = Annotated[str, typer.Option(help="First part of all Kafka topic names.")]
 Nodes = Annotated[
     list[str] | None, typer.Option("--node", help="A gateway whose own topics to include; repeatable.")
 ]
@@ -27,11 +38,18 @@ PersistedPartitions = Annotated[
     int, typer.Option(min=1, help="Of the topic of messages for persistent sessions.")
 ]
 SharePartitions = Annotated[int, typer.Option(min=1, help="Of the topic of messages for share groups.")]
+ReplicationFactor = Annotated[
+    int | None,
+    typer.Option(min=1, help="Replicas that every partition needs.", show_default="that of tbmq.msg.all"),
+]
+
+_REPAIR_HINT = "`sluicemq topics repair` corrects settings and replication."
 
 
 @app.command()
 def create(
-    kafka: Kafka,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     node: Nodes = None,
     partitions: Partitions = 4,
     subscription_partitions: SubscriptionPartitions = 2,
@@ -40,78 +58,134 @@ def create(
     share_partitions: SharePartitions = 4,
     replication_factor: Annotated[
         int | None,
-        typer.Option(min=1, help="Copies of each partition.", show_default="the cluster's default"),
+        typer.Option(
+            min=1,
+            help="Replicas of each partition.",
+            show_default="that of tbmq.msg.all; at first min(3, brokers), or the cluster's default if higher",
+        ),
     ] = None,
-    topic_prefix: Prefix = DEFAULT_PREFIX,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    topic_config: TopicConfig = None,
 ) -> None:
-    """Create the topics that are missing, and leave the others as they are.
+    """Create the topics that are missing, and leave the others unchanged.
 
-    Exit status 1 when one that exists has other partitions or settings than it must have.
+    Exit status 1 if one of them exists with other partitions or settings. Differences in replication or segment size,
+    and in other topics under the prefix, are only warnings.
     """
-    counts = (
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    topics = names.shared(
         partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
-    )  # fmt: skip
-    topics = _topics(topic_prefix, node, *counts)
-    with topic_administration(kafka) as administration:
-        created = administration.create(topics, replication_factor or BROKER_DEFAULT)
-        differences = administration.differences(topics)
-    for name in created:
-        tell(f"Created {name}")
-    if not created:
-        tell("All topics were there already.")
-    _report(differences)
+    )
+    topics += _node_topics(names, node)
+    with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
+        created = administration.create(topics, replication_factor or AUTOMATIC)
+        tell("\n".join(f"Created {name}" for name in created) or "All topics were there already.")
+        differences = _audit(administration, names, replication_factor).differences(topics)
+    if differences:
+        _print(differences)
+        tell(f"Warning: existing topics differ. {_REPAIR_HINT}")
+    required = {topic.name for topic in topics}
+    if any(one.topic in required and one.setting not in ADVISORY for one in differences):
+        raise typer.Exit(1)
 
 
 @app.command()
 def check(
-    kafka: Kafka,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     node: Nodes = None,
     partitions: Partitions = 4,
     subscription_partitions: SubscriptionPartitions = 2,
     session_partitions: SessionPartitions = 4,
     persisted_partitions: PersistedPartitions = 4,
     share_partitions: SharePartitions = 4,
-    topic_prefix: Prefix = DEFAULT_PREFIX,
+    replication_factor: ReplicationFactor = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    topic_config: TopicConfig = None,
 ) -> None:
-    """Check that all topics exist with the right partitions and settings; exit status 1 when one does not."""
-    counts = (
+    """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    topics = names.shared(
         partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
-    )  # fmt: skip
-    topics = _topics(topic_prefix, node, *counts)
-    with topic_administration(kafka) as administration:
-        differences = administration.differences(topics)
-    _report(differences)
-    tell(f"All {len(topics)} topics are as they must be.")
+    )
+    topics += _node_topics(names, node)
+    with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
+        audit = _audit(administration, names, replication_factor)
+    if differences := audit.differences(topics):
+        _print(differences)
+        tell(f"`sluicemq topics create` adds missing topics; {_REPAIR_HINT}")
+        raise typer.Exit(1)
+    tell(f"All {len(audit.found)} topics are correct; the replication factor is {audit.replication}.")
 
 
 @app.command()
-def describe(kafka: Kafka, topic_prefix: Prefix = DEFAULT_PREFIX) -> None:
-    """List the topics that exist, with their partitions and settings."""
-    with topic_administration(kafka) as administration:
-        topics = administration.existing(prefix=f"{topic_prefix}.")
-    table = Table(Column("Kafka topic", no_wrap=True), "partitions", "settings")
-    for topic in topics:
-        table.add_row(
-            topic.name, str(topic.partitions), "\n".join(f"{key}={topic.config[key]}" for key in topic.config)
-        )
+def repair(
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    replication_factor: ReplicationFactor = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    topic_config: TopicConfig = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes without making them.")] = False,
+) -> None:
+    """Correct the settings of all topics under the prefix and add missing replicas, while the cluster runs.
+
+    Exit status 1 if a difference needs a decision: a missing topic, a partition count, or a shorter retention.
+    """
+    names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
+    with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
+        audit = _audit(administration, names, replication_factor)
+        obstacles = {
+            one: obstacle(audit, one) for one in audit.differences(shared_topics(names, audit.found))
+        }
+        changes = [one for one, reason in obstacles.items() if reason is None]
+        replicas = plan_replicas(audit, administration.admin.brokers())
+        if changes:
+            _print(changes)
+        if dry_run or not changes:
+            tell("Dry run: nothing was changed." if changes else "No changes to make.")
+        else:
+            if replicas:
+                tell(f"Adding replicas to {len(replicas)} partitions; waiting for Kafka to copy their data …")
+            repair_topics(administration.admin, audit, changes, replicas)
+            tell(f"Repaired {len({one.topic for one in changes})} topics.")
+    if remaining := [reason for reason in obstacles.values() if reason]:
+        tell("\n".join(remaining))
+        raise typer.Exit(1)
+
+
+@app.command()
+def describe(
+    kafka: KafkaServers = None, kafka_config: KafkaConfig = None, topic_prefix: TopicPrefix = DEFAULT_PREFIX
+) -> None:
+    """List the topics that exist, with their partitions, settings and replicas."""
+    names = topic_names(topic_prefix)
+    with topic_administration(checked_connection(kafka, kafka_config)) as administration:
+        found = administration.states(names)
+    table = Table(Column("Kafka topic", no_wrap=True), "partitions", "settings", "replicas")
+    for state in found.values():
+        settings = "\n".join(f"{name}={value}" for name, value in state.config.items())
+        table.add_row(state.name, str(state.partitions), settings, str(state.replication))
     out.print(table)
 
 
-def _topics(prefix: str, nodes: list[str] | None, *partitions: int) -> list[KafkaTopic]:
-    """The shared topics, their partitions in the order of `KafkaTopics.shared`, and those of the nodes."""
+def _node_topics(names: KafkaTopics, nodes: list[str] | None) -> list[KafkaTopic]:
     try:
-        names = KafkaTopics(prefix)
-        own = [topic for node in nodes or [] for topic in names.of_node(node)]
+        return [topic for node in dict.fromkeys(nodes or []) for topic in names.of_node(node)]
     except ContractError as error:
-        raise AdminError(f"{error}.") from error
-    return [*names.shared(*partitions), *own]
+        raise UsageError(f"{error}.") from error
 
 
-def _report(differences: list[Difference]) -> None:
-    if not differences:
-        return
+def _audit(administration: TopicAdministration, names: KafkaTopics, replication: int | None) -> TopicAudit:
+    """Read the topics, and print the warnings about the cluster."""
+    admin = administration.admin
+    audit = TopicAudit(names, administration.states(names), administration.overrides, replication)
+    for warning in audit.warnings(len(admin.brokers()), admin.auto_creates_topics()):
+        tell(f"Warning: {warning}")
+    return audit
+
+
+def _print(differences: list[Difference]) -> None:
     table = Table(Column("Kafka topic", no_wrap=True), "setting", "must be", "is")
     for difference in differences:
         table.add_row(difference.topic, difference.setting, difference.wanted, difference.found)
     out.print(table)
-    raise typer.Exit(1)

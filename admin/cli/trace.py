@@ -11,6 +11,12 @@ from rich.live import Live
 
 from admin.cli.cells import plain
 from admin.cli.console import out, tell
+from admin.cli.kafka_options import (
+    KafkaConfig,
+    KafkaServers,
+    TopicPrefix,
+    checked_connection,
+)
 from admin.cli.trace_view import TraceView, line_of
 from admin.errors import UsageError
 from admin.traces import Trace
@@ -24,9 +30,8 @@ _LIVE_PER_SECOND = 4
 
 
 def trace(
-    kafka: Annotated[
-        str, typer.Option(envvar="TB_KAFKA_SERVERS", help="Kafka bootstrap servers, HOST:PORT,HOST:PORT.")
-    ],
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
     client: Annotated[
         str | None, typer.Option(help="What this client publishes and gets.", show_default=False)
     ] = None,
@@ -38,7 +43,7 @@ def trace(
         str, typer.Option("--for", help="How long, as 30s, 5m or 1h; then it ends by itself.")
     ] = "5m",
     as_json: Annotated[bool, typer.Option("--json", help="One JSON object a step and line.")] = False,
-    topic_prefix: Annotated[str, typer.Option(help="First part of all Kafka topic names.")] = DEFAULT_PREFIX,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
 ) -> None:
     """Show messages' ways: PUBLISH, Kafka, router, delivery, acknowledgement, with times. Ctrl-C ends it before.
 
@@ -53,7 +58,8 @@ def trace(
             validate_filter(topic)
     except (ContractError, TopicError) as error:
         raise UsageError(f"{error}.") from error
-    traced = Trace(kafka, topics, client or None, topic or None)
+    connection = checked_connection(kafka, kafka_config, read=[topics.trace_steps], write=[topics.traces])
+    traced = Trace(connection, topics, client or None, topic or None)
     what = " or ".join(
         part for part in (client and f"client {client!r}", topic and f"topics {topic!r}") if part
     )

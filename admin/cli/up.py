@@ -14,10 +14,20 @@ import typer
 
 from admin.cli.console import tell
 from admin.cli.identity_database import OptionalDatabaseUrl, identity_database
+from admin.cli.kafka_options import (
+    ExistingKafka,
+    KafkaConfig,
+    TopicConfig,
+    TopicPrefix,
+    existing_cluster,
+    topic_names,
+    topic_overrides,
+)
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import HEAP_MIB
 from contracts.archive import ArchiveFormat
+from contracts.kafka_topics import DEFAULT_PREFIX
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084
@@ -52,8 +62,14 @@ def up(
         "data"
     ),
     partitions: Annotated[
-        int, typer.Option(min=1, max=64, help="Partitions of the Kafka topic that all messages go through.")
-    ] = 4,
+        int | None,
+        typer.Option(
+            min=1,
+            max=64,
+            help="Partitions of the Kafka topic that all messages go through.",
+            show_default="what the cluster of --kafka has, else 4",
+        ),
+    ] = None,
     batch_seconds: Annotated[
         int | None,
         typer.Option(min=5, help="Length of the router's batches.", show_default="the router's own"),
@@ -112,12 +128,18 @@ def up(
         int,
         typer.Option(min=0, max=16, help="Run router and sinks on a Spark cluster with so many workers."),
     ] = 0,
+    kafka: ExistingKafka = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    topic_config: TopicConfig = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
     When it accepts clients it prints one line, `READY {json}`: `mqtt` (a list of node, host, port and websocket_port),
-    `kafka` (the bootstrap server), `data`, `admin` (the web console's URL), and `metrics` (where each part's are). A
-    part that dies is restarted. A later start on the same folder goes on with its data.
+    `kafka` (the bootstrap servers), `kafka_config`, `topic_prefix`, `data`, `admin` (the web console's URL), and
+    `metrics` (a URL for each part). A part that dies is restarted. A later start on the same folder keeps its data.
+
+    With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
     if ws_port is None:
         ws_port = WEBSOCKET_PORT if port else 0
@@ -146,6 +168,9 @@ def up(
         administration_port=admin_port,
         database=database,
         spark_workers=spark_workers,
+        kafka=existing_cluster(kafka, kafka_config),
+        topic_prefix=topic_names(topic_prefix).prefix,
+        topic_overrides=topic_overrides(topic_config),
     )
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)
@@ -184,6 +209,8 @@ def where_it_is(stack: Stack) -> str:
     where = {
         "mqtt": [asdict(address) for address in stack.mqtt],
         "kafka": stack.kafka,
+        "kafka_config": stack.connection.config_file and str(stack.connection.config_file),
+        "topic_prefix": stack.topics.prefix,
         "data": str(stack.data),
         "admin": stack.administration and stack.administration.url,
         "metrics": dict(stack.metrics),

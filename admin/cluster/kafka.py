@@ -14,8 +14,10 @@ from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient, Of
 from kafka.errors import KafkaError
 
 from admin.errors import KafkaUnavailableError
-from admin.kafka_topics import TopicAdministration, connect
+from admin.kafka_errors import admin_errors
+from admin.kafka_topics import TopicAdministration, topic_administration
 from kafkaio import Kafka
+from kafkaio.python_admin import new_python_admin
 
 _SECONDS_TO_ANSWER = 5.0
 """Somebody waits for an answer on a screen."""
@@ -50,8 +52,8 @@ class KafkaObserver:
     @contextmanager
     def topics(self) -> Iterator[TopicAdministration]:
         """To create and remove Kafka topics, for the length of the block."""
-        with self._asking() as client:
-            yield TopicAdministration(client)
+        with topic_administration(self.bootstrap, seconds=_SECONDS_TO_ANSWER) as administration:
+            yield administration
 
     def partitions(self, prefix: str = "") -> dict[str, list[dict[str, Any]]]:
         """Each Kafka topic whose name begins so, with what Kafka says of its partitions."""
@@ -168,7 +170,8 @@ class KafkaObserver:
                 f"No Kafka answers at {self.bootstrap}: check the address and that it runs."
             )
         try:
-            return connect(self.bootstrap, _SECONDS_TO_ANSWER)
+            with admin_errors():
+                return new_python_admin(self.bootstrap, _SECONDS_TO_ANSWER)
         except KafkaUnavailableError:
             self._again_at = time.monotonic() + _AGAIN_SECONDS
             raise

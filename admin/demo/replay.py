@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from admin.demo.client import Client
+from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.traveller import Milestones, Stage, Traveller
 from admin.demo.verdict import Arrival, Sent, Verdict, judge
@@ -24,6 +24,7 @@ QOS = 2
 PATIENCE = 60.0
 """Seconds without any arrival after which what is missing counts as lost; a restart of the router takes 20."""
 
+_RECONNECT_PAUSE = 0.3
 _END = b"end of the replay"
 
 _EVERYTHING = FILTERS[-1]
@@ -161,7 +162,14 @@ async def _connect(
     name: str, address: MqttAddress, on_message: Callable[[Publish], None] = lambda _message: None
 ) -> Client:
     packet = Connect(f"demo-{name}", ProtocolVersion.V5)
-    return await Client.connect(address.host, address.port, packet, on_message)
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        try:
+            return await Client.connect(address.host, address.port, packet, on_message)
+        except ConnectionLostError:  # Gateways reject connections while Kafka replaces a failed broker.
+            if time.monotonic() > deadline:
+                raise
+        await asyncio.sleep(_RECONNECT_PAUSE)
 
 
 async def _subscribe(subscriber: Subscriber, address: MqttAddress) -> Client:

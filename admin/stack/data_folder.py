@@ -1,6 +1,7 @@
 """The folder of one embedded stack: where each part keeps what it has, and the lock that makes it one stack's own.
 
 DIR/lock        held while a stack runs on DIR; contains the supervisor's process id
+DIR/cluster.json  the Kafka cluster and topic prefix that the stored offsets refer to
 DIR/logs/       one file a part
 DIR/kafka/      the broker's data and settings
 DIR/router/     the router's checkpoint and its scratch space
@@ -39,6 +40,11 @@ class DataFolder:
     def kafka(self) -> Path:
         """The Kafka broker's folder."""
         return self.path / "kafka"
+
+    @property
+    def binding(self) -> Path:
+        """The file that names the Kafka cluster and topic prefix."""
+        return self.path / "cluster.json"
 
     @property
     def checkpoint(self) -> Path:

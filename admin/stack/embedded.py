@@ -2,6 +2,7 @@
 
 Kafka, the store, the router, the gateways, the sinks, the administration: each a process that is restarted when it
 dies. So are the master and the workers of a Spark cluster, where the router and the sinks are to run on one.
+An existing Kafka cluster can take the place of the embedded broker.
 """
 
 from __future__ import annotations
@@ -14,25 +15,29 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from admin.errors import AdminError
-from admin.kafka_topics import topic_administration
+from admin.errors import UsageError
+from admin.kafka_errors import admin_errors
 from admin.stack import administration, gateway, kafka, router, sink, spark_cluster, valkey
 from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
 from admin.stack.gateway import MqttAddress, gateway_addresses, gateway_part
 from admin.stack.jars import ensure_jars
 from admin.stack.java import find_java
-from admin.stack.kafka import KafkaBroker
+from admin.stack.kafka import HEAP_MIB, KafkaBroker
 from admin.stack.metrics import MetricsPorts
 from admin.stack.ports import LOOPBACK, free_ports, require_free
 from admin.stack.router import router_part, slots_for
 from admin.stack.sink import Sinks, check_stores, sink_part
 from admin.stack.spark_cluster import SparkCluster
-from admin.stack.supervisor import Supervisor
+from admin.stack.stack_kafka import DEFAULT_PARTITIONS, StackKafka
+from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from contracts.archive import ArchiveFormat
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.topic_overrides import TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.topics import configured_overrides
 
 _READY_MARKS = {
     "kafka": kafka.STARTED,
@@ -58,10 +63,10 @@ class StackOptions:
     """The same for MQTT over WebSocket."""
     kafka_port: int = 0
     """0 takes a free one."""
-    kafka_heap: int = kafka.HEAP_MIB
+    kafka_heap: int = HEAP_MIB
     """MiB of Kafka's heap."""
-    partitions: int = 4
-    """Of `tbmq.msg.all`."""
+    partitions: int | None = None
+    """Of `tbmq.msg.all`; None: what an existing cluster has, else 4."""
     batch_seconds: int | None = None
     """Length of the router's batches; None leaves it to the router."""
     persistence: bool = True
@@ -87,6 +92,11 @@ class StackOptions:
     """URL of the database of identity for gateways and administration; None: one of the stack's own, for these two."""
     spark_workers: int = 0
     """Of a Spark standalone cluster that router and sinks run on; 0: each in a JVM of its own, without a cluster."""
+    kafka: KafkaConnection | None = None
+    """An existing cluster, from `KafkaConnection.load`; None: an embedded broker."""
+    topic_prefix: str = DEFAULT_PREFIX
+    topic_overrides: TopicOverrides | None = None
+    """None: those of `SLUICEMQ_TOPIC_CONFIG`."""
 
 
 @dataclass(frozen=True)
@@ -109,6 +119,14 @@ class Stack:
     """By part, the URL of its metrics; `/health/ready` is beside it."""
     administration: Administration | None = None
     """Where the web console and the API are. The stack is ready before they are: `wait_ready("admin")`."""
+    topics: KafkaTopics = field(default_factory=KafkaTopics)
+    existing_kafka: KafkaConnection | None = None
+    """The cluster, if it is not embedded; then there is no part `kafka`."""
+
+    @property
+    def connection(self) -> KafkaConnection:
+        """How to reach the stack's Kafka."""
+        return self.existing_kafka or KafkaConnection(self.kafka)
 
     def pid(self, part: str) -> int:
         """The process id of a part: for `router` its JVM, whose child is the job's Python."""
@@ -168,18 +186,15 @@ def embedded_stack(
         on_event: Told, in one line each, how the start gets on, and of parts that die and are restarted.
 
     Raises:
-        UsageError: The data folder cannot be written, a port is in use, or the store cannot be used.
+        UsageError: The data folder or the store cannot be used, or a port is in use.
         AdminError: A stack already runs on the folder; Java or the jars are missing; a part did not start.
     """
     with locked_data_folder(options.data) as data:
         mqtt = gateway_addresses(options.gateways, options.host, options.port, options.websocket_port)
         find_java()
         ensure_jars()
-        kafka_port, controller_port = free_ports(2)
-        if options.kafka_port:
-            kafka_port = options.kafka_port
-            require_free(LOOPBACK, kafka_port)
-        broker = KafkaBroker(data.kafka, kafka_port, controller_port, options.kafka_heap)
+        broker, stack_kafka = _kafka(options, data)
+        stack_kafka.claim(data)
         own_store = None
         if options.persistence and options.store is None:
             own_store = ValkeyServer(data.valkey, *free_ports(1))
@@ -190,20 +205,52 @@ def embedded_stack(
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
         jobs = ["router", *(["sink"] if sinks else []), *(["admin"] if administered else [])]
         metrics = MetricsPorts([*(address.node for address in mqtt), *jobs])
+        partitions = options.partitions or DEFAULT_PARTITIONS
+        if broker is None:
+            partitions = stack_kafka.prepare_topics([one.node for one in mqtt], options.partitions, on_event)
         with Supervisor(data.logs, [data.lock], on_event) as supervisor:
+            launcher = _Launcher(supervisor, options, data, stack_kafka, partitions, metrics, on_event)
             if own_store:
                 supervisor.start(own_store.prepare())
-            cluster = _start_cluster(supervisor, data, options, sinks) if options.spark_workers else None
-            _start(supervisor, broker, data, mqtt, options, sinks.store, cluster, metrics, on_event)
+            cluster = launcher.start_spark_cluster(sinks) if options.spark_workers else None
+            launcher.start_data_path(broker, mqtt, sinks.store, cluster)
+            bootstrap = stack_kafka.connection.bootstrap
             if administered:
-                supervisor.start(metrics.observed(administered.part(broker.bootstrap, sinks.urls)))
+                launcher.start(administered.part(bootstrap, sinks.urls))
             if sinks:
                 # Last, and not waited for: nobody needs sinks to be quick, and their start takes CPU from all others.
-                supervisor.start(metrics.observed(sink_part(data, broker.bootstrap, sinks, cluster=cluster)))
+                launcher.start(sink_part(data, bootstrap, sinks, cluster=cluster))
             yield Stack(
-                mqtt, broker.bootstrap, data.path, supervisor, sinks.store, sinks.statistics, metrics.urls,
+                mqtt,
+                bootstrap,
+                data.path,
+                supervisor,
+                sinks.store,
+                sinks.statistics,
+                metrics.urls,
                 administered,
-            )  # fmt: skip
+                stack_kafka.topics,
+                options.kafka,
+            )
+
+
+def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None, StackKafka]:
+    """The broker to start, if any, and the Kafka that the parts use."""
+    topics = KafkaTopics(options.topic_prefix)
+    with admin_errors():
+        overrides = options.topic_overrides or configured_overrides()
+    if options.kafka:
+        if options.kafka_port or options.kafka_heap != HEAP_MIB:
+            raise UsageError(
+                "--kafka-port and --kafka-heap configure the embedded broker: omit them with --kafka."
+            )
+        return None, StackKafka(options.kafka, topics, overrides, is_embedded=False)
+    port, controller_port = free_ports(2)
+    if options.kafka_port:
+        port = options.kafka_port
+        require_free(LOOPBACK, port)
+    broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap)
+    return broker, StackKafka(KafkaConnection(broker.bootstrap), topics, overrides, is_embedded=True)
 
 
 def _administration(options: StackOptions, data: DataFolder) -> Administration | None:
@@ -225,72 +272,68 @@ def _sinks(options: StackOptions, data: DataFolder, own_store: ValkeyServer | No
     )
 
 
-def _start_cluster(
-    supervisor: Supervisor, data: DataFolder, options: StackOptions, sinks: Sinks
-) -> SparkCluster:
-    # Each worker could carry everything, so that one is enough while another is away.
-    cores = slots_for(options.partitions) + sinks.slots
-    wheel = build_wheel(data.path / "wheel")
-    cluster = SparkCluster(data.spark, free_ports(1)[0], wheel, options.spark_workers, cores)
-    supervisor.start(cluster.master())
-    for number in range(1, cluster.workers + 1):
-        supervisor.start(cluster.worker(number))
-    supervisor.wait_for("spark-master", spark_cluster.MASTER_STARTED, spark_cluster.SECONDS_TO_START)
-    return cluster
+@dataclass(frozen=True)
+class _Launcher:
+    """Starts the parts in the order of their dependencies."""
 
+    supervisor: Supervisor
+    options: StackOptions
+    data: DataFolder
+    kafka: StackKafka
+    partitions: int
+    metrics: MetricsPorts
+    on_event: Callable[[str], None]
 
-def _start(
-    supervisor: Supervisor,
-    broker: KafkaBroker,
-    data: DataFolder,
-    mqtt: list[MqttAddress],
-    options: StackOptions,
-    store: str | None,
-    cluster: SparkCluster | None,
-    metrics: MetricsPorts,
-    on_event: Callable[[str], None],
-) -> None:
-    began_at = time.monotonic()
+    def start(self, part: Part) -> None:
+        """Start a part that uses Kafka and serves metrics."""
+        self.supervisor.start(self.metrics.observed(self.kafka.attach(part)))
 
-    def tell(what: str) -> None:
-        on_event(f"{what} ({time.monotonic() - began_at:.1f} s)")
+    def start_spark_cluster(self, sinks: Sinks) -> SparkCluster:
+        # Each worker could carry everything, so that one is enough while another is down.
+        cores = slots_for(self.partitions) + sinks.slots
+        wheel = build_wheel(self.data.path / "wheel")
+        cluster = SparkCluster(self.data.spark, free_ports(1)[0], wheel, self.options.spark_workers, cores)
+        self.supervisor.start(cluster.master())
+        for number in range(1, cluster.workers + 1):
+            self.supervisor.start(cluster.worker(number))
+        self.supervisor.wait_for("spark-master", spark_cluster.MASTER_STARTED, spark_cluster.SECONDS_TO_START)
+        return cluster
 
-    job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
-    supervisor.start(broker.prepare())
-    # Both JVMs take seconds to load their classes, so they do it together; the router waits for Kafka and its topics.
-    job = router_part(data, broker.bootstrap, options.partitions, job_options, cluster)
-    supervisor.start(metrics.observed(job))
-    supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
-    _create_topics(broker.bootstrap, mqtt, options, data)
-    tell(f"Kafka is up on {broker.bootstrap}")
-    if store is not None and options.store is None:
-        supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-    for address in mqtt:
-        part = gateway_part(address, broker.bootstrap, store, options.gateway_settings)
-        supervisor.start(metrics.observed(part))
-    for address in mqtt:
-        supervisor.wait_for(address.node, gateway.LISTENING, gateway.SECONDS_TO_START)
-        tell(
-            f"Gateway {address.node} listens on {address.host}:{address.port}, WebSocket {address.websocket_port};"
-            f" metrics {metrics.urls[address.node]}"
-        )
-    supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
-    tell("The router's query runs")
-    for address in mqtt:
-        supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
-    tell("Messages go round")
+    def start_data_path(
+        self,
+        broker: KafkaBroker | None,
+        mqtt: list[MqttAddress],
+        store: str | None,
+        cluster: SparkCluster | None,
+    ) -> None:
+        """Start the broker, the router and the gateways, and wait until messages are routed."""
+        supervisor, options, bootstrap = self.supervisor, self.options, self.kafka.connection.bootstrap
+        began_at = time.monotonic()
 
+        def report(what: str) -> None:
+            self.on_event(f"{what} ({time.monotonic() - began_at:.1f} s)")
 
-def _create_topics(bootstrap: str, mqtt: list[MqttAddress], options: StackOptions, data: DataFolder) -> None:
-    names = KafkaTopics()
-    topics: list[KafkaTopic] = names.shared(publish_partitions=options.partitions)
-    # A gateway would create its own when it starts; made here, they are there before the router first writes.
-    topics += [topic for address in mqtt for topic in names.of_node(address.node)]
-    with topic_administration(bootstrap) as administration:
-        administration.create(topics)
-        for difference in administration.differences(topics):
-            if difference.setting == "partitions":
-                raise AdminError(
-                    f"The data in {data.path} has {difference.found} partitions in {difference.topic}, not"
-                    f" {difference.wanted}: give that number, or another data folder."
-                )
+        if broker:
+            supervisor.start(broker.prepare())
+        # Both JVMs take seconds to load their classes, so they start together; the router waits for its topics.
+        job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
+        self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster))
+        if broker:
+            supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
+            self.kafka.prepare_topics([address.node for address in mqtt], self.partitions, self.on_event)
+        report(f"Kafka is up on {bootstrap}")
+        if store is not None and options.store is None:
+            supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
+        for address in mqtt:
+            self.start(gateway_part(address, bootstrap, store, options.gateway_settings))
+        for address in mqtt:
+            supervisor.wait_for(address.node, gateway.LISTENING, gateway.SECONDS_TO_START)
+            report(
+                f"Gateway {address.node} listens on {address.host}:{address.port}, WebSocket {address.websocket_port};"
+                f" metrics {self.metrics.urls[address.node]}"
+            )
+        supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
+        report("The router's query runs")
+        for address in mqtt:
+            supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
+        report("Messages go round")

@@ -14,6 +14,9 @@ from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
 from contracts.kafka_topics import KafkaTopics
+from contracts.topic_overrides import TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.connection import CONFIG_VARIABLE
 
 STARTED = "ROUTER STARTED"
 """The mark that the job shows when its query runs."""
@@ -65,7 +68,7 @@ def train(place: Path, kafka: str) -> None:
         AdminError: The run failed.
     """
     topics = KafkaTopics()
-    with topic_administration(kafka) as administration:
+    with topic_administration(KafkaConnection(kafka), TopicOverrides()) as administration:
         administration.create([*topics.shared(1, 1), *topics.of_node("gw1")], replication_factor=1)
     command = [
         *_submit(place / "scratch", 4),
@@ -75,7 +78,12 @@ def train(place: Path, kafka: str) -> None:
         str(place / "checkpoint"),
     ]
     command += ["--trigger", "available-now", "--snapshot-dir", str(place / "snapshots")]
-    done = subprocess.run(command, env={**os.environ, **submit_environment()}, capture_output=True, text=True)
+    environment = {
+        **os.environ,
+        **submit_environment(),
+        CONFIG_VARIABLE: "",
+    }  # The broker is an embedded one.
+    done = subprocess.run(command, env=environment, capture_output=True, text=True)
     if done.returncode != 0:
         raise AdminError(f"A run of the router to learn its classes failed ({done.stderr.strip()[-300:]}).")
 

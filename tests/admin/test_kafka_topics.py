@@ -3,68 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
-from kafka import TopicPartition
-from kafka.admin import KafkaAdminClient
-from kafka.errors import KafkaError, LeaderNotAvailableError, TopicAuthorizationFailedError
 
 from admin.errors import AdminError
-from admin.kafka_topics import Difference, TopicAdministration, topic_administration
+from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
+from admin.stack.ports import free_ports
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from contracts.topic_overrides import TopicOverrides
 from tests.conftest import LiveKafka
-
-
-class NewPartitions:
-    """A cluster's administration, where new partitions have a leader that does not know it yet."""
-
-    def __init__(self, *errors: type[KafkaError]) -> None:
-        self._errors = list(errors)
-        self._names: list[str] = []
-        self.asked: list[set[TopicPartition]] = []
-
-    def describe_topics(self, topics: list[str] | None = None) -> list[dict[str, Any]]:
-        names = self._names if topics is None else topics
-        return [{"name": name, "partitions": [{"partition_index": n} for n in range(2)]} for name in names]
-
-    def create_topics(self, wanted: dict[str, Any], raise_errors: bool) -> dict[str, Any]:
-        assert not raise_errors
-        self._names += wanted
-        return {"topics": [{"name": name, "error_code": 0} for name in wanted]}
-
-    def wait_for_topics(self, names: list[str], timeout_ms: int) -> None:
-        assert names == self._names
-        assert timeout_ms >= 0
-
-    def list_partition_offsets(self, places: dict[TopicPartition, object]) -> None:
-        self.asked.append(set(places))
-        if self._errors:
-            raise self._errors.pop(0)
-
-
-def create_two(cluster: NewPartitions) -> list[str]:
-    administration = TopicAdministration(cast(KafkaAdminClient, cluster))
-    return administration.create([KafkaTopic("a", 2), KafkaTopic("b", 2)])
-
-
-def test_a_topic_is_there_when_all_its_partitions_answer() -> None:
-    cluster = NewPartitions(LeaderNotAvailableError, LeaderNotAvailableError)
-    assert create_two(cluster) == ["a", "b"]
-    assert cluster.asked == [{TopicPartition(name, n) for name in "ab" for n in range(2)}] * 3
-
-
-@pytest.mark.parametrize(
-    ("error", "patience"), [(LeaderNotAvailableError, 0), (TopicAuthorizationFailedError, 60)]
-)
-def test_partitions_that_never_answer(
-    error: type[KafkaError], patience: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("admin.kafka_topics.SECONDS_TO_LEAD", patience)
-    cluster = NewPartitions(error, error)
-    with pytest.raises(error):
-        create_two(cluster)
-    assert len(cluster.asked) == 1
 
 
 @pytest.mark.live
@@ -104,11 +52,39 @@ def test_a_topic_that_kafka_refuses(kafka: LiveKafka, unique: Callable[[str], st
         administration.create([topic])
 
 
-@pytest.mark.live
-def test_no_kafka_there(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("admin.kafka_topics.SECONDS_TO_ANSWER", 0.2)
+def test_unreachable_kafka():
+    address = f"127.0.0.1:{free_ports(1)[0]}"
     with (
-        pytest.raises(AdminError, match=r"No Kafka answers at 127\.0\.0\.1:1"),
-        topic_administration("127.0.0.1:1"),
+        pytest.raises(AdminError, match=f"No Kafka answers at {address}"),
+        topic_administration(address, seconds=0.2),
     ):
         pass
+
+
+@pytest.mark.parametrize(
+    ("brokers", "defaults", "flag", "expected"),
+    [
+        (1, (1, 1), AUTOMATIC, (1, {})),
+        (2, (1, 1), AUTOMATIC, (2, {})),
+        (6, (1, 1), AUTOMATIC, (3, {"min.insync.replicas": "2"})),
+        (6, (5, 3), AUTOMATIC, (5, {})),
+        (
+            2,
+            (3, 2),
+            AUTOMATIC,
+            (-1, {}),
+        ),  # A broker is missing: Kafka rejects its own default, and we do not lower it.
+        (6, (1, 1), 1, (1, {})),
+        (6, (1, 1), 4, (4, {"min.insync.replicas": "2"})),
+    ],
+)
+def test_replication_of_the_first_topics(monkeypatch, brokers, defaults, flag, expected):
+    def validate(_name, replication=defaults[0]):
+        return (replication, defaults[1]) if replication <= brokers else None
+
+    create = Mock()
+    monkeypatch.setattr("admin.kafka_topics.create_topics", create)
+    administration = TopicAdministration(Mock(names=list, validate=validate), TopicOverrides())
+    administration.create([KafkaTopic("tbmq.msg.all", 1)], flag)
+    _, [topic], replication = create.call_args.args
+    assert (replication, topic.config) == expected

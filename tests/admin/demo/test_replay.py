@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
+from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
-from admin.demo.replay import Outcome, Subscriber, deliveries_of
+from admin.demo.replay import Outcome, Subscriber, _connect, deliveries_of
 from admin.demo.verdict import Verdict
+from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Publish
 
 
@@ -30,3 +34,9 @@ def test_an_outcome_holds_only_as_a_whole() -> None:
     assert not Outcome([good, bad], 2, 2, 1.0).holds
     assert not Outcome([good, good], 2, 1, 1.0).holds
     assert Outcome([good, bad], 2, 2, 1.0).deliveries == 3
+
+
+async def test_a_client_retries_while_the_gateway_rejects_it(monkeypatch):
+    connect = AsyncMock(side_effect=[ConnectionLostError("server unavailable"), "client"])
+    monkeypatch.setattr(Client, "connect", connect)
+    assert await _connect("a", MqttAddress("gw1", "fake", 1)) == "client"

@@ -1,0 +1,109 @@
+"""The options of every command that uses Kafka."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from admin.errors import UsageError
+from admin.kafka_errors import admin_errors
+from contracts.errors import ContractError
+from contracts.kafka_topics import KafkaTopics
+from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.preflight import check_access
+from kafkaio.topics import configured_overrides
+
+KafkaServers = Annotated[
+    str | None,
+    typer.Option(
+        "--kafka",
+        envvar="TB_KAFKA_SERVERS",
+        help="Kafka bootstrap servers, HOST:PORT,HOST:PORT.",
+        show_default="bootstrap.servers of --kafka-config",
+    ),
+]
+ExistingKafka = Annotated[
+    str | None,
+    typer.Option(
+        "--kafka",
+        help="Use this existing Kafka cluster, HOST:PORT,HOST:PORT.",
+        show_default="an embedded broker",
+    ),
+]
+# Not typer's envvar: KafkaConnection.load reads the variable, and `up` must know whether the flag itself was given.
+KafkaConfig = Annotated[
+    Path | None,
+    typer.Option(
+        "--kafka-config",
+        metavar="FILE",
+        help="Kafka client properties (TLS, SASL), in Java or librdkafka spelling.",
+        show_default="$SLUICEMQ_KAFKA_CONFIG",
+    ),
+]
+TopicPrefix = Annotated[
+    str,
+    typer.Option(
+        "--topic-prefix", envvar="TB_KAFKA_TOPIC_PREFIX", help="First part of all Kafka topic names."
+    ),
+]
+TopicConfig = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--topic-config",
+        metavar="RULE",
+        help="Override a topic setting with `NAME=VALUE` or `TOPIC:NAME=VALUE`; `NAME=` leaves it out. Repeatable.",
+        show_default=f"${OVERRIDES_VARIABLE}",
+    ),
+]
+
+
+def load_connection(servers: str | None, config: Path | None) -> KafkaConnection:
+    """The connection that `--kafka` and `--kafka-config` describe; Kafka is not contacted.
+
+    Raises:
+        UsageError: No servers are given, or the file cannot be used.
+    """
+    with admin_errors():
+        return KafkaConnection.load(servers, config)
+
+
+def checked_connection(
+    servers: str | None, config: Path | None, *, read: Sequence[str] = (), write: Sequence[str] = ()
+) -> KafkaConnection:
+    """Load the connection, and verify its credentials and its access to these topics if Kafka is reachable.
+
+    Raises:
+        UsageError: No servers are given, or the file cannot be used.
+        AdminError: Kafka denies access.
+    """
+    connection = load_connection(servers, config)
+    with admin_errors():
+        check_access(connection, read=read, write=write)
+    return connection
+
+
+def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnection | None:
+    """The cluster for `up` and `demo`; None for an embedded broker. The environment alone never selects a cluster."""
+    return None if servers is None and config is None else checked_connection(servers, config)
+
+
+def topic_names(prefix: str) -> KafkaTopics:
+    """The topics under `--topic-prefix`; raises UsageError if it is invalid."""
+    try:
+        return KafkaTopics(prefix)
+    except ContractError as error:
+        raise UsageError(f"{error}.") from error
+
+
+def topic_overrides(rules: Sequence[str] | None) -> TopicOverrides:
+    """The environment's overrides, followed by those of `--topic-config`; raises UsageError if one is invalid."""
+    try:
+        given = TopicOverrides.parse(";".join(rules or ()))
+    except ContractError as error:
+        raise UsageError(f"{error}.") from error
+    with admin_errors():
+        return TopicOverrides(configured_overrides().rules + given.rules)

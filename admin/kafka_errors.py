@@ -1,0 +1,24 @@
+"""Translates the errors of kafkaio into those of the command line and the API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from admin.errors import AdminError, KafkaUnavailableError, UsageError
+from kafkaio.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
+from kafkaio.topics import TopicRejectedError
+
+
+@contextmanager
+def admin_errors() -> Iterator[None]:
+    """Raise the matching AdminError for a KafkaIOError in the block."""
+    try:
+        yield
+    except KafkaIOError as error:
+        message = f"{str(error).rstrip('.')}."
+        if isinstance(error, KafkaConfigError):
+            raise UsageError(message) from error
+        if isinstance(error, KafkaNotReadyError) and not isinstance(error, TopicRejectedError):
+            raise KafkaUnavailableError(message) from error
+        raise AdminError(message) from error

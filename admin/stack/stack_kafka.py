@@ -1,0 +1,142 @@
+"""The Kafka that a stack uses, embedded or existing: its topics, and how parts are pointed at it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+
+from admin.errors import AdminError, UsageError
+from admin.kafka_errors import admin_errors
+from admin.kafka_topics import topic_administration
+from admin.stack.data_folder import DataFolder
+from admin.stack.supervisor import Part
+from admin.topic_audit import TopicAudit, shared_topics
+from admin.topic_repair import apply_settings
+from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.connection import CONFIG_VARIABLE
+from kafkaio.preflight import check_access
+from kafkaio.topics import check_cleanup_policies, topics_command
+
+DEFAULT_PARTITIONS = 4
+
+
+@dataclass(frozen=True)
+class StackKafka:
+    """A cluster and the stack's topics on it."""
+
+    connection: KafkaConnection
+    topics: KafkaTopics
+    overrides: TopicOverrides
+    is_embedded: bool
+
+    def attach(self, part: Part) -> Part:
+        """The part with the topic prefix, the overrides and the path of the client properties; never their content."""
+        environment = {
+            # Empty if there is no file, to mask an inherited one that is meant for another cluster.
+            CONFIG_VARIABLE: str(self.connection.config_file or ""),
+            OVERRIDES_VARIABLE: str(self.overrides),
+        }
+        command = [*part.command, "--topic-prefix", self.topics.prefix]
+        return replace(part, command=command, environment={**part.environment, **environment})
+
+    def claim(self, data: DataFolder) -> None:
+        """Check access to an existing cluster, and bind the data folder to this cluster and prefix.
+
+        Raises:
+            UsageError: The folder holds the offsets of another cluster or prefix.
+            AdminError: The cluster does not answer, or denies access.
+        """
+        cluster_id = None
+        if not self.is_embedded:
+            names = [topic.name for topic in self.topics.shared()]
+            with admin_errors():
+                check_access(self.connection, read=names, write=names)
+            with topic_administration(self.connection) as administration:
+                cluster_id = administration.admin.cluster_id()
+        bind_data_folder(data, cluster_id, self.topics.prefix)
+
+    def prepare_topics(
+        self, nodes: Iterable[str], partitions: int | None, on_event: Callable[[str], None]
+    ) -> int:
+        """Create the missing topics; return the number of partitions of `tbmq.msg.all`.
+
+        Args:
+            nodes: The gateways. Their topics must exist before the router first writes.
+            partitions: What `tbmq.msg.all` must have; None accepts what it has.
+            on_event: Receives warnings.
+
+        Raises:
+            AdminError: The topics cannot be created or used.
+        """
+        with topic_administration(self.connection, self.overrides) as administration:
+            admin, found = administration.admin, administration.states(self.topics)
+            publishes = found.get(self.topics.publishes)
+            count = publishes.partitions if publishes else partitions or DEFAULT_PARTITIONS
+            if partitions not in (None, count):
+                raise AdminError(
+                    f"Kafka has {count} partitions in {self.topics.publishes}, not {partitions}: give --partitions"
+                    f" {count}, or another {'data folder' if self.is_embedded else 'topic prefix'}."
+                )
+            wanted = shared_topics(self.topics, found, count)
+            wanted += [topic for node in nodes for topic in self.topics.of_node(node)]
+            administration.create(wanted)
+            audit = TopicAudit(self.topics, found, self.overrides)
+            differences = audit.differences(topic for topic in wanted if topic.name in found)
+            if self.is_embedded:
+                # Nobody else administers this broker, so data of earlier versions gets its segment sizes here.
+                apply_settings(
+                    admin, [one for one in differences if _is_automatic(audit, one.topic, one.setting)]
+                )
+                return count
+            check_cleanup_policies(self.connection, self.topics)
+            if differences:
+                command = topics_command("repair", self.connection, self.topics.prefix)
+                on_event(
+                    f"Warning: existing topics differ from what SluiceMQ needs: see `{command} --dry-run`."
+                )
+            for warning in audit.warnings(len(admin.brokers()), admin.auto_creates_topics()):
+                on_event(f"Warning: {warning}")
+        return count
+
+
+def _is_automatic(audit: TopicAudit, topic: str, setting: str) -> bool:
+    is_unset = setting not in audit.found[topic].config
+    return setting in audit.overrides.of(topic) or (setting == "segment.bytes" and is_unset)
+
+
+def bind_data_folder(data: DataFolder, cluster_id: str | None, prefix: str) -> None:
+    """Record which topics the folder's checkpoint and stores refer to; `cluster_id` is None for the embedded broker.
+
+    Raises:
+        UsageError: They refer to others.
+    """
+    if data.kafka.exists() or data.checkpoint.parent.exists():  # Otherwise nothing has run here yet.
+        used = _binding(data)
+        if used != (cluster_id, prefix):
+            raise UsageError(
+                f"The data folder {data.path} holds the offsets of {_describe(*used)}, and cannot be used with"
+                f" {_describe(cluster_id, prefix)}: give another --data folder."
+            )
+    else:
+        data.binding.write_text(json.dumps({"cluster_id": cluster_id, "topic_prefix": prefix}))
+
+
+def _binding(data: DataFolder) -> tuple[str | None, str]:
+    try:
+        stored = json.loads(data.binding.read_text())
+        return stored["cluster_id"], stored["topic_prefix"]
+    except FileNotFoundError:
+        return None, DEFAULT_PREFIX  # Earlier versions had no other choice.
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise UsageError(
+            f"Cannot read {data.binding} ({error}): restore it, or give another --data folder."
+        ) from error
+
+
+def _describe(cluster_id: str | None, prefix: str) -> str:
+    return f"topic prefix {prefix} on " + (
+        f"Kafka cluster {cluster_id}" if cluster_id else "its embedded broker"
+    )

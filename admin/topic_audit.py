@@ -1,0 +1,122 @@
+"""Compares the topics of a cluster with what SluiceMQ needs. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from admin.kafka_topics import Difference, compare
+from contracts.errors import ContractError
+from contracts.kafka_topics import (
+    MAX_ROUTED_RECORD_BYTES,
+    MIN_IN_SYNC,
+    SAFE_IN_SYNC,
+    SAFE_REPLICATION,
+    KafkaTopic,
+    KafkaTopics,
+)
+from contracts.topic_overrides import TopicOverrides
+from kafkaio.topic_admin import TopicState
+
+REPLICATION = "replication factor"
+_UNCLEAN_ELECTION = "unclean.leader.election.enable"
+ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, _UNCLEAN_ELECTION})
+"""Differences with which a cluster still runs, though it starts more slowly or tolerates fewer failures."""
+
+
+def shared_topics(
+    names: KafkaTopics, found: Mapping[str, TopicState], partitions: int = 4
+) -> list[KafkaTopic]:
+    """The shared topics, with the partition counts that the cluster already uses.
+
+    Args:
+        names: The cluster's topic names.
+        found: The topics that exist.
+        partitions: Of `tbmq.msg.all`, if it does not exist.
+    """
+    deciding = {
+        "publish_partitions": names.publishes,
+        "subscription_partitions": names.subscriptions,
+        "session_partitions": names.session_requests,
+        "persisted_partitions": names.persisted,
+        "share_partitions": names.shares,
+        "retained_partitions": names.retained,
+    }
+    counts = {argument: found[name].partitions for argument, name in deciding.items() if name in found}
+    return names.shared(**{"publish_partitions": partitions} | counts)
+
+
+@dataclass(frozen=True)
+class TopicAudit:
+    """All topics under a prefix, and what the operator asks of them."""
+
+    names: KafkaTopics
+    found: Mapping[str, TopicState]
+    overrides: TopicOverrides
+    replication_factor: int | None = None
+    """None: that of `tbmq.msg.all`."""
+
+    @property
+    def replication(self) -> int:
+        """The number of replicas that every partition needs."""
+        publishes = self.found.get(self.names.publishes)
+        return self.replication_factor or (publishes.replication if publishes else 1)
+
+    def differences(self, required: Iterable[KafkaTopic]) -> list[Difference]:
+        """What is wrong with the required topics and with all others that exist."""
+        wanted = {name: self._expected(state) for name, state in self.found.items()}
+        wanted |= {topic.name: topic for topic in required}
+        return [difference for name in sorted(wanted) for difference in self._compare(wanted[name])]
+
+    def _expected(self, state: TopicState) -> KafkaTopic:
+        """What a topic that was created at run time must be like."""
+        try:
+            for topic in self.names.of_node(state.name.rpartition(".")[2]):
+                if topic.name == state.name:
+                    return topic
+        except ContractError:
+            pass  # The name does not end in a node id.
+        # The operator chooses the settings of APPLICATION topics, apart from a minimum record size.
+        config = {name: value for name, value in state.config.items() if name == "cleanup.policy"}
+        is_small = int(state.effective.get("max.message.bytes", 0)) < MAX_ROUTED_RECORD_BYTES
+        if is_small and state.name.startswith(self.names.application_prefix):
+            config["max.message.bytes"] = str(MAX_ROUTED_RECORD_BYTES)
+        return KafkaTopic(state.name, state.partitions, config)
+
+    def _compare(self, wanted: KafkaTopic) -> Iterator[Difference]:
+        state = self.found.get(wanted.name)
+        if state is None:
+            yield from compare(wanted, None)
+            return
+        if state.replication < self.replication:
+            yield Difference(state.name, REPLICATION, str(self.replication), str(state.replication))
+        wanted = self.overrides.apply(replace(wanted, config=self._corrections(state) | wanted.config))
+        for difference in compare(wanted, state.topic):
+            if difference.setting in state.effective.keys() - state.config.keys():
+                yield replace(difference, found=f"{state.effective[difference.setting]} (cluster default)")
+            else:
+                yield difference
+
+    def _corrections(self, state: TopicState) -> dict[str, str]:
+        """Settings that are normally left to the cluster, but whose value on this topic is unsafe."""
+        safe = {"cleanup.policy": "delete", _UNCLEAN_ELECTION: "false"}
+        needed = {name: value for name, value in safe.items() if state.effective.get(name, value) != value}
+        replicas = max(state.replication, self.replication)
+        in_sync = int(state.effective.get(MIN_IN_SYNC, SAFE_IN_SYNC))
+        # With fewer, one lost disk loses acknowledged records; with all, one stopped broker blocks writes.
+        if replicas >= SAFE_REPLICATION and not SAFE_IN_SYNC <= in_sync < replicas:
+            needed[MIN_IN_SYNC] = str(SAFE_IN_SYNC if in_sync < SAFE_IN_SYNC else replicas - 1)
+        return needed
+
+    def warnings(self, brokers: int, auto_creates: bool) -> Iterator[str]:
+        """Risks that come from the cluster as a whole, each with its remedy."""
+        if auto_creates:
+            yield (
+                "auto.create.topics.enable is true, so a write to a deleted topic recreates it with the cluster's"
+                " default settings and replication: set it to false on the brokers."
+            )
+        if self.names.publishes in self.found and self.replication < SAFE_REPLICATION <= brokers:
+            yield (
+                f"The replication factor is {self.replication} on {brokers} brokers, so one failed broker can stop"
+                f" all clients or lose messages: run `sluicemq topics repair --replication-factor {SAFE_REPLICATION}`."
+            )

@@ -1,0 +1,84 @@
+"""Repairs existing topics: corrects their settings and adds replicas. It never removes a replica or a partition."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+
+from admin.errors import AdminError
+from admin.kafka_topics import Difference
+from admin.topic_audit import REPLICATION, TopicAudit
+from contracts.kafka_topics import MIN_IN_SYNC
+from kafkaio.topic_admin import Assignments, Broker, TopicAdmin
+
+_RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
+
+
+def obstacle(audit: TopicAudit, difference: Difference) -> str | None:
+    """Why a difference is not repaired automatically, and what to do; None if it is."""
+    topic, setting = difference.topic, difference.setting
+    if setting == "topic":
+        return f"{topic} is missing: run `sluicemq topics create`."
+    if setting == "partitions":
+        return (
+            f"{topic} has {difference.found} partitions instead of {difference.wanted}, and changing that would move"
+            " keys to other partitions: if it holds nothing you need, delete it and run `sluicemq topics create`."
+        )
+    if setting in _RETENTION and setting not in audit.overrides.of(topic):
+        current = int(audit.found[topic].effective.get(setting, -1))
+        if current < 0 or current > int(difference.wanted):
+            return (
+                f"Lowering {setting} of {topic} would delete records: confirm with --topic-config"
+                f" {topic.partition('.')[2]}:{setting}={difference.wanted}, or give {current} there to keep it."
+            )
+    return None
+
+
+def plan_replicas(audit: TopicAudit, brokers: Sequence[Broker]) -> Assignments:
+    """New replica lists for the partitions with too few. Existing replicas and preferred leaders stay.
+
+    Raises:
+        AdminError: Too few brokers are running.
+    """
+    current = {
+        (state.name, partition): replicas
+        for state in audit.found.values()
+        for partition, replicas in enumerate(state.replicas)
+    }
+    planned = {key: list(replicas) for key, replicas in current.items() if len(replicas) < audit.replication}
+    if planned and len(brokers) < audit.replication:
+        raise AdminError(
+            f"A replication factor of {audit.replication} needs as many running brokers, but the cluster has"
+            f" {len(brokers)}: start the others, or give a lower --replication-factor."
+        )
+    load = Counter(broker for replicas in current.values() for broker in replicas)
+    for replicas in planned.values():
+        while len(replicas) < audit.replication:
+            racks = Counter(broker.rack for broker in brokers if broker.id in replicas)
+            *_, chosen = min(
+                (racks[one.rack], load[one.id], one.id) for one in brokers if one.id not in replicas
+            )
+            replicas.append(chosen)
+            load[chosen] += 1
+    return planned
+
+
+def repair_topics(
+    admin: TopicAdmin, audit: TopicAudit, differences: Sequence[Difference], replicas: Assignments
+) -> None:
+    """Apply the changes, and wait until Kafka has copied the data to new replicas. Safe to interrupt and repeat."""
+    apply_settings(admin, (one for one in differences if one.setting not in (REPLICATION, MIN_IN_SYNC)))
+    admin.reassign(replicas)
+    in_sync = [one for one in differences if one.setting == MIN_IN_SYNC]
+    if replicas or in_sync:
+        admin.await_reassignments(audit.found.keys())
+    # Last, because Kafka rejects writes while fewer replicas than this are in sync.
+    apply_settings(admin, in_sync)
+
+
+def apply_settings(admin: TopicAdmin, differences: Iterable[Difference]) -> None:
+    """Give these settings their wanted values; other settings of the topics stay."""
+    settings: dict[str, dict[str, str]] = defaultdict(dict)
+    for difference in differences:
+        settings[difference.topic][difference.setting] = difference.wanted
+    admin.configure(settings)

@@ -1,0 +1,86 @@
+"""`sluicemq topics` on one broker; tests/cluster covers replication."""
+
+import pytest
+
+from admin.kafka_topics import topic_administration
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import check_cleanup_policies
+from tests.admin.topic_states import as_first_released, wait_for_setting
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture
+def names(unique):
+    return KafkaTopics(unique("topics"))
+
+
+@pytest.fixture
+def where(kafka, names):
+    return f"--kafka {kafka.bootstrap} --topic-prefix {names.prefix}"
+
+
+@pytest.fixture
+def administration(kafka):
+    with topic_administration(kafka.bootstrap) as administration:
+        yield administration
+
+
+def test_upgrade_from_topics_with_default_segments(sluicemq, administration, names, where, kafka):
+    administration.create(as_first_released(names))
+    check_cleanup_policies(kafka.bootstrap, names)
+    assert "topics repair" in sluicemq.works(f"topics create {where}").err
+    assert "segment.bytes" in sluicemq.works(f"topics repair {where} --dry-run").out
+    assert sluicemq(f"topics check {where}").status == 1
+    sluicemq.works(f"topics repair {where}")
+    wait_for_setting(administration, names.removed_applications, "segment.bytes", str(16 << 20))
+    sluicemq.works(f"topics check {where}")
+    states = administration.states(names).values()
+    compacted = [one for one in states if one.effective["cleanup.policy"] == "compact"]
+    assert max(int(one.effective["segment.bytes"]) for one in compacted) <= 64 << 20
+
+
+def test_repair_restores_compaction_but_deletes_nothing_unasked(
+    sluicemq, administration, names, where, kafka
+):
+    administration.create(
+        [KafkaTopic(names.subscriptions, 2), KafkaTopic(names.publishes, 4, {"retention.ms": "-1"})]
+    )
+    with pytest.raises(KafkaNotReadyError, match=f"{names.subscriptions}.*topics repair"):
+        check_cleanup_policies(kafka.bootstrap, names)
+    assert sluicemq(f"topics create {where}").status == 1
+
+    repaired = sluicemq(f"topics repair {where}")
+    assert repaired.status == 1
+    assert "--topic-config msg.all:retention.ms=604800000" in repaired.err
+    wait_for_setting(administration, names.subscriptions, "cleanup.policy", "compact")
+    check_cleanup_policies(kafka.bootstrap, names)
+    sluicemq.works(f"topics check {where} --topic-config msg.all:retention.ms=-1")
+
+    sluicemq.works(f"topics repair {where} --topic-config msg.all:retention.ms=604800000")
+    wait_for_setting(administration, names.publishes, "retention.ms", "604800000")
+
+
+def test_settings_can_be_left_out_or_overridden(sluicemq, administration, names, kafka, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_TOPIC_CONFIG", "segment.bytes=;delete.retention.ms=;min.compaction.lag.ms=")
+    file = sluicemq.file("client.properties", f"bootstrap.servers={kafka.bootstrap}")
+    options = (
+        f"--kafka-config {file} --topic-prefix {names.prefix} --topic-config sys.state:segment.bytes=52428800"
+    )
+    sluicemq.works(f"topics create {options}")
+    sluicemq.works(f"topics check {options}")
+    found = administration.states(names)
+    assert found[names.retained].config.keys() == {"cleanup.policy", "max.message.bytes"}
+    assert found[names.states].config["segment.bytes"] == "52428800"
+
+
+def test_errors_name_the_remedy(sluicemq, where):
+    assert "lower replication factor" in sluicemq.fails(
+        f"topics create {where} --replication-factor 3", status=1
+    )
+    assert "--topic-config" in sluicemq.fails(
+        f"topics create {where} --topic-config segment.bytes=x", status=1
+    )
+    assert "is fixed" in sluicemq.fails(f"topics create {where} --topic-config cleanup.policy=", status=2)
+    assert "--kafka" in sluicemq.fails("topics check", status=2)

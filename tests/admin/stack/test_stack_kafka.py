@@ -1,0 +1,97 @@
+"""A stack on an embedded or an existing Kafka."""
+
+import pytest
+
+from admin.demo.topics import random_prefix, temporary_topics
+from admin.errors import AdminError, UsageError
+from admin.kafka_topics import topic_administration
+from admin.stack.data_folder import DataFolder
+from admin.stack.embedded import StackOptions, embedded_stack
+from admin.stack.stack_kafka import StackKafka, bind_data_folder
+from admin.stack.supervisor import Part
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from contracts.topic_overrides import TopicOverrides
+from kafkaio import KafkaConnection
+from kafkaio.security import PasswordLogin
+from tests.admin.topic_states import as_first_released, wait_for_setting, wait_until
+
+
+def test_parts_get_the_path_and_no_secret(tmp_path):
+    connection = KafkaConnection("fake:1", tmp_path, login=PasswordLogin("PLAIN", "user", "hunter2"))
+    overrides = TopicOverrides.parse("segment.bytes=")
+    part = StackKafka(connection, KafkaTopics("mine"), overrides, is_embedded=False).attach(
+        Part("p", ["run"])
+    )
+    assert part.command == ["run", "--topic-prefix", "mine"]
+    assert part.environment == {
+        "SLUICEMQ_KAFKA_CONFIG": str(tmp_path),
+        "SLUICEMQ_TOPIC_CONFIG": str(overrides),
+    }
+
+
+def test_parts_of_an_embedded_broker_ignore_an_inherited_file(monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_KAFKA_CONFIG", "production.properties")
+    embedded = StackKafka(KafkaConnection("fake:1"), KafkaTopics(), TopicOverrides(), is_embedded=True)
+    for name, value in embedded.attach(Part("p", [])).environment.items():
+        monkeypatch.setenv(name, value)
+    assert KafkaConnection.load("fake:1") == embedded.connection
+
+
+@pytest.mark.parametrize("other", [("two", "tbmq"), ("one", "mine"), (None, "tbmq")])
+def test_a_used_data_folder_stays_with_its_cluster_and_prefix(tmp_path, other):
+    data = DataFolder(tmp_path, lock=-1)
+    bind_data_folder(data, *other)  # A start that failed early binds nothing.
+    bind_data_folder(data, "one", "tbmq")
+    data.checkpoint.mkdir(parents=True)
+    with pytest.raises(UsageError, match="offsets of topic prefix tbmq on Kafka cluster one"):
+        bind_data_folder(data, *other)
+    bind_data_folder(data, "one", "tbmq")
+
+
+@pytest.mark.live
+def test_a_folder_without_a_binding_belongs_to_its_embedded_broker(tmp_path, kafka):
+    data = DataFolder(tmp_path, lock=-1)
+    data.kafka.mkdir()
+    bind_data_folder(data, None, "tbmq")
+    options = StackOptions(tmp_path, kafka=KafkaConnection(kafka.bootstrap))
+    with pytest.raises(UsageError, match="its embedded broker"), embedded_stack(options):
+        pass
+
+
+@pytest.mark.live
+def test_existing_partition_counts_are_adopted(kafka, unique):
+    names, warnings = KafkaTopics(unique("adopt")), []
+    existing = StackKafka(KafkaConnection(kafka.bootstrap), names, TopicOverrides(), is_embedded=False)
+    with topic_administration(kafka.bootstrap) as administration:
+        administration.create([one for one in names.shared(2, 1, 3, 1, 1, 1) if one.name != names.sessions])
+        assert existing.prepare_topics(["gw1"], None, warnings.append) == 2
+        assert administration.states(names)[names.sessions].partitions == 3
+    assert warnings == []
+    with pytest.raises(AdminError, match="--partitions 2"):
+        existing.prepare_topics(["gw1"], 4, warnings.append)
+
+
+@pytest.mark.live
+def test_older_topics_are_upgraded_only_on_the_embedded_broker(kafka, unique):
+    names, warnings = KafkaTopics(unique("older")), []
+    where = KafkaConnection(kafka.bootstrap), names, TopicOverrides()
+    with topic_administration(kafka.bootstrap) as administration:
+        administration.create(as_first_released(names))
+        StackKafka(*where, is_embedded=False).prepare_topics([], None, warnings.append)
+        assert "topics repair" in warnings[0]
+        assert "segment.bytes" not in administration.states(names)[names.sessions].config
+        StackKafka(*where, is_embedded=True).prepare_topics([], 4, warnings.append)
+        wait_for_setting(administration, names.sessions, "segment.bytes", str(16 << 20))
+
+
+@pytest.mark.live
+def test_an_interrupted_demo_deletes_its_own_topics_only(kafka):
+    prefix = random_prefix("demo")
+    with topic_administration(kafka.bootstrap) as administration:
+        administration.create([KafkaTopic(f"{prefix}.a", 1), KafkaTopic(f"{prefix}x.a", 1)])
+        with (
+            pytest.raises(KeyboardInterrupt),
+            temporary_topics(KafkaConnection(kafka.bootstrap), prefix, print),
+        ):
+            raise KeyboardInterrupt
+        wait_until(lambda: administration.admin.names(prefix) == [f"{prefix}x.a"])

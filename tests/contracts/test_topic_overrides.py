@@ -1,0 +1,37 @@
+"""Overrides of topic settings."""
+
+import pytest
+
+from contracts.errors import ContractError
+from contracts.kafka_topics import KafkaTopic
+from contracts.topic_overrides import TopicOverrides
+
+
+def test_the_last_matching_rule_wins():
+    overrides = TopicOverrides.parse("segment.bytes=; sys.*:segment.bytes=7 ;p.msg.all:retention.ms=-1;")
+
+    def config(name):
+        return overrides.apply(KafkaTopic(name, 1, {"segment.bytes": "1"})).config
+
+    assert config("p.client.session") == {}
+    assert config("p.sys.state") == {"segment.bytes": "7"}
+    assert config("p.msg.all") == {"retention.ms": "-1"}
+    assert TopicOverrides.parse(str(overrides)) == overrides
+
+
+@pytest.mark.parametrize(
+    ("rule", "message"),
+    [
+        ("segment.bytes", "NAME=VALUE"),
+        ("segment.bytes:1", "NAME=VALUE"),
+        ("segment.bytes=1,segment.ms=2", "separate"),
+        ("cleanup.policy=", "is fixed"),
+        ("msg.all:max.message.bytes=9999999", "is fixed"),
+        ("unclean.leader.election.enable=TRUE", "lose"),
+        ("delete.retention.ms=0", "at least"),
+        ("min.compaction.lag.ms=soon", "at least"),
+    ],
+)
+def test_invalid_and_unsafe_rules_are_rejected(rule, message):
+    with pytest.raises(ContractError, match=message):
+        TopicOverrides.parse(rule)

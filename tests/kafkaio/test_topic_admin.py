@@ -1,0 +1,46 @@
+"""Which failures the topic administration retries."""
+
+from unittest.mock import Mock
+
+import pytest
+from kafka import TopicPartition, errors
+
+from kafkaio import topic_admin
+from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
+
+
+@pytest.fixture
+def client(monkeypatch):
+    client = Mock()
+    client.describe_topics.return_value = [
+        {"name": "a", "error_code": 0, "partitions": [{"partition_index": 0}]}
+    ]
+    monkeypatch.setattr(topic_admin, "new_python_admin", lambda *_: client)
+    return client
+
+
+def test_transient_failures_are_retried_on_a_new_connection(client):
+    client.list_partition_offsets.side_effect = [
+        errors.LeaderNotAvailableError,
+        errors.KafkaConnectionError,
+        {},
+    ]
+    topic_admin.TopicAdmin("fake:1", 1).await_leaders(["a"])
+    asked = [list(call.args[0]) for call in client.list_partition_offsets.call_args_list]
+    assert asked == [[TopicPartition("a", 0)]] * 3
+    assert client.close.call_count == 2
+
+
+@pytest.mark.parametrize(
+    ("error", "seconds", "raised"),
+    [
+        (errors.LeaderNotAvailableError, 0, KafkaNotReadyError),
+        (errors.TopicAuthorizationFailedError, 60, KafkaAccessError),
+    ],
+)
+def test_lasting_failures_are_raised(client, monkeypatch, error, seconds, raised):
+    monkeypatch.setattr(topic_admin, "RETRY_SECONDS", seconds)
+    client.list_partition_offsets.side_effect = error
+    with pytest.raises(raised):
+        topic_admin.TopicAdmin("fake:1", 1).await_leaders(["a"])
+    assert client.list_partition_offsets.call_count == 1
