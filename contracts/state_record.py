@@ -17,6 +17,8 @@ from contracts.errors import ContractError, RecordError
 from contracts.kafka_topics import validate_node
 
 ROUTER_KEY = b"router"
+SESSION_SINK = "sluicemq-sink"
+"""The name of the sink of persistent sessions; the other sinks are optional."""
 _GATEWAY = "gateway/"
 _SINK = "sink/"
 _INTERVALS = 3

@@ -36,6 +36,10 @@ class RowStore(Protocol):
         """
         ...
 
+    def misconfiguration(self) -> str | None:
+        """A server setting that can reject rows, with its remedy; None if there is none."""
+        ...
+
     def drop_older(self, before_ms: int) -> int:
         """Delete what is from before a time; how much went."""
         ...

@@ -6,6 +6,7 @@ import argparse
 
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from kafkaio.arguments import add_kafka_options
 from telemetry.settings import add_telemetry_options
 
 AVAILABLE_NOW = "available-now"
@@ -15,7 +16,7 @@ AVAILABLE_NOW = "available-now"
 def sink_parser(program: str, description: str, interval_ms: int | None = None) -> argparse.ArgumentParser:
     """The options that every sink has; `interval_ms`: what it is by default, None where there is no such option."""
     parser = argparse.ArgumentParser(prog=program, description=description)
-    parser.add_argument("--kafka", required=True, metavar="HOST:PORT", help="bootstrap servers")
+    add_kafka_options(parser)
     parser.add_argument(
         "--trigger",
         choices=("microbatch", AVAILABLE_NOW),

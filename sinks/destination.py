@@ -45,6 +45,14 @@ class Destination(Protocol):
         """A writer for one query that begins at these positions."""
         ...
 
+    def problem(self) -> str | None:
+        """Why it can lose or reject records although it responds, with the remedy; None if nothing is wrong.
+
+        Raises:
+            StoreUnavailableError: It does not answer.
+        """
+        ...
+
     def tidy(self) -> None:
         """Remove what is past its time, or put small things together; called now and then.
 

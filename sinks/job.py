@@ -15,14 +15,16 @@ from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.state_record import SESSION_SINK
 from kafkaio import Kafka
+from kafkaio.arguments import parsed_kafka
 from sinks.command_line import check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.records import COLUMNS
 from sinks.persisted.store import StoreSettings
-from sinks.running import PYTHON_WORKERS, STARTED, Sink, run_sink, start_triggered
+from sinks.running import PYTHON_WORKERS, STARTED, Sink, Source, run_sink, start_triggered
 from sinks.supervision import Supervisor
 from stores import DEFAULT_LIMITS, Limits
 from telemetry.settings import TelemetrySettings, parsed_telemetry
@@ -81,7 +83,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     topics = named_topics(parser, given)
     store = StoreSettings(given.store, topics.prefix, Limits(given.limit, given.ttl_seconds))
     telemetry = parsed_telemetry(parser, given)
-    return Settings(given.kafka, store, given.trigger, given.interval_ms, topics, telemetry)
+    return Settings(parsed_kafka(parser, given), store, given.trigger, given.interval_ms, topics, telemetry)
 
 
 def start_query(spark: SparkSession, settings: Settings, writer: Writer, checkpoint: str) -> StreamingQuery:
@@ -100,11 +102,12 @@ def persisted_sink(settings: Settings) -> Sink:
             started=started,
             kafka=settings.kafka,
             topic=settings.topics.persisted,
-            open=lambda: PersistedDestination(settings.store),
+            open=lambda: PersistedDestination(settings.store, settings.kafka, settings.topics),
             scratch=spark.conf.get("spark.local.dir", None),
         )
 
-    return Sink("sluicemq-sink", PYTHON_WORKERS, supervised, settings.interval_ms)
+    source = Source(settings.kafka, settings.topics, settings.topics.persisted, settings.trigger)
+    return Sink(SESSION_SINK, PYTHON_WORKERS, supervised, settings.interval_ms, source)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -7,9 +7,10 @@ from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 
-from kafkaio import Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio import Kafka, KafkaError, KafkaException
+from kafkaio.offsets import Offsets
 from kafkaio.spark import spark_options
+from kafkaio.spark_timeouts import failover_options
 from sinks.errors import LogUnavailableError, StoreAheadError
 
 OFFSETS_PER_BATCH = 200_000
@@ -17,7 +18,7 @@ OFFSETS_PER_BATCH = 200_000
 no memory depends on it."""
 SECONDS_TO_ANSWER = 10.0
 """How long Kafka may take for a metadata request."""
-EMPTY_IT = "empty it, and it is built anew from the log"
+EMPTY_IT = "empty it, and it is rebuilt from the log"
 """What to do with a store that is a function of the log."""
 _EARLIEST = -2  # Spark's number for it
 
@@ -28,19 +29,15 @@ def log_ends(bootstrap: Kafka, topic: str) -> dict[int, int]:
     Raises:
         LogUnavailableError: Kafka does not answer, or there is no such topic.
     """
-    consumer = new_consumer(bootstrap)
     try:
-        found = consumer.list_topics(topic, SECONDS_TO_ANSWER).topics[topic]
-        if found.error is not None or not found.partitions:
-            raise LogUnavailableError(f"Kafka topic {topic} is missing: create it with `sluicemq topics`")
-        return {
-            partition: consumer.get_watermark_offsets(TopicPartition(topic, partition), SECONDS_TO_ANSWER)[1]
-            for partition in found.partitions
-        }
+        with Offsets(bootstrap, committed=False, timeout=SECONDS_TO_ANSWER) as offsets:
+            return offsets.ends(topic)
     except KafkaException as error:
-        raise LogUnavailableError(f"Kafka at {bootstrap} does not answer: {error.args[0]}") from None
-    finally:
-        consumer.close()
+        if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+            raise LogUnavailableError(
+                f"Kafka topic {topic} is missing: create it with `sluicemq topics`"
+            ) from None
+        raise LogUnavailableError(f"Kafka at {bootstrap} does not answer: {error.args[0].str()}") from None
 
 
 def check_ends(
@@ -71,7 +68,7 @@ def stream_log(
 
     Args:
         spark: The session.
-        bootstrap: Kafka's address.
+        bootstrap: The cluster. Its credentials reach the executors as options of the source.
         topic: The log.
         positions: Where to begin in each of its partitions; None: at its beginning.
         offsets_per_batch: A batch's bound.
@@ -82,6 +79,7 @@ def stream_log(
     }
     options = {
         **spark_options(bootstrap),
+        **failover_options(bootstrap),
         "subscribe": topic,
         "includeHeaders": "true",
         # The store's positions are the authority; the query's own checkpoint is thrown away.

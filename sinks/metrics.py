@@ -70,13 +70,15 @@ class SinkCollector(Collector):
 
 
 class QueryCheck:
-    """Whether a query runs."""
+    """Whether a query runs and its batches succeed."""
 
     def __init__(self, supervisor: Supervisor) -> None:
         self._supervisor = supervisor
 
     def __call__(self) -> Failure | None:
         """See `telemetry.health.Check`."""
+        if failure := self._supervisor.progress.failure:
+            return failure
         query = self._supervisor.query
         with contextlib.suppress(Py4JError, ConnectionError, EOFError):
             if query is not None and query.isActive:
@@ -99,13 +101,13 @@ class StoreCheck:
     def __call__(self) -> Failure | None:
         """See `telemetry.health.Check`."""
         supervisor = self._supervisor
-        if supervisor.destination is None:
+        if (destination := supervisor.destination) is None:
             return Failure("the destination has not answered yet", self._began_at)
         if self._log is None:
             self._log = LogLag(supervisor.kafka, supervisor.topic)
         try:
             partitions = self._log.partitions()
-            stands = supervisor.destination.positions(range(partitions))
+            stands = destination.positions(range(partitions))
             ends = self._log.ends(partitions)
             self.lag = {
                 partition: max(0, end - (stands.get(partition) or 0)) for partition, end in ends.items()
@@ -113,6 +115,8 @@ class StoreCheck:
             behind = {partition: stands.get(partition) for partition, lag in self.lag.items() if lag}
             before_ms = round((time.time() - self._behind_seconds) * 1_000)
             oldest = self._log.oldest_missing(behind, before_ms) if behind else None
+            if problem := destination.problem():
+                return Failure(problem)
         except StoreUnavailableError as error:
             return Failure(f"the destination does not answer: {error}")
         except KafkaException as error:
@@ -120,7 +124,7 @@ class StoreCheck:
         if oldest is None:
             return None
         return Failure(
-            "the destination is behind: it lacks records that have stood in Kafka since then", oldest / 1_000
+            f"the destination is behind Kafka by {time.time() - oldest / 1_000:.0f} s", oldest / 1_000
         )
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
 from sinks.supervision import Supervisor
 from telemetry.addresses import Address
-from telemetry.health import Asked, Check
+from telemetry.health import FRESH_SECONDS, Asked, Check
 from telemetry.last_batch import LastBatchCollector
 from telemetry.registry import process_registry
 from telemetry.server import serving
@@ -25,18 +26,33 @@ class Watched:
     interval_ms: int
     """How long a batch gathers."""
 
+    @cached_property
+    def store(self) -> StoreCheck:
+        """The check of its destination, which also measures the lag."""
+        return StoreCheck(self.supervisor, BEHIND_SECONDS + 2 * self.interval_ms / 1_000)
+
+    @cached_property
+    def checks(self) -> dict[str, Check]:
+        """Its readiness checks, shared by the probes and the state records."""
+        # Positions move once per batch, and reading those of a Delta table is a Spark job.
+        fresh = max(FRESH_SECONDS, self.interval_ms / 4_000)
+        return {"query": Asked(QueryCheck(self.supervisor), fresh=0), "store": Asked(self.store, fresh=fresh)}
+
     def last_progress(self) -> dict[str, Any] | None:
         """Of its running query."""
         return last_progress(self.supervisor)
 
 
-def observed(name: str, sinks: Sequence[Watched], address: Address | None) -> AbstractContextManager[None]:
+def observed(
+    name: str, sinks: Sequence[Watched], address: Address | None, live: Mapping[str, Check] | None = None
+) -> AbstractContextManager[None]:
     """Serve metrics and health while the block runs, where there is an address.
 
     Args:
         name: The process's.
         sinks: Its sinks. Where there are several, the checks' names tell which one's they are.
         address: Where to listen.
+        live: The liveness checks.
 
     Raises:
         OSError: It can't be listened on; it stands in `filename`.
@@ -44,14 +60,13 @@ def observed(name: str, sinks: Sequence[Watched], address: Address | None) -> Ab
     checks: dict[str, Check] = {}
     stores: dict[str, tuple[Supervisor, StoreCheck]] = {}
     for sink in sinks:
-        store = StoreCheck(sink.supervisor, BEHIND_SECONDS + 2 * sink.interval_ms / 1_000)
-        stores[sink.name] = (sink.supervisor, store)
+        stores[sink.name] = (sink.supervisor, sink.store)
         suffix = f"-{sink.name}" if len(sinks) > 1 else ""
-        checks |= {f"query{suffix}": QueryCheck(sink.supervisor), f"store{suffix}": Asked(store)}
+        checks |= {kind + suffix: check for kind, check in sink.checks.items()}
     batches: Mapping[tuple[str, ...], Callable[[], Mapping[str, Any] | None]] = {
         (sink.name,): sink.last_progress for sink in sinks
     }
     registry = process_registry("sink", sink=name)
     registry.register(SinkCollector(stores))
     registry.register(LastBatchCollector(PREFIX, batches, ["sink"]))
-    return serving(registry, address, checks)
+    return serving(registry, address, checks, live)

@@ -14,8 +14,10 @@ class Trouble(StrEnum):
 
     STORE_AWAY = "store away"
     """The store does not answer: wait for it, then try again."""
+    STORE_FULL = "store full"
+    """The store has no memory left: free some, then try again."""
     STALE = "stale"
-    """Another sink has written meanwhile: try again at once."""
+    """Another sink has written meanwhile: try again."""
     POSITION_LOST = "position lost"
     """The store has fallen back: start anew from where it stands."""
 

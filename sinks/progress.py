@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from sinks.outcomes import Counters
+from telemetry.health import Failure
 
 TELL_SECONDS = 10.0
 """At most one line in so long, and none while nothing happens."""
@@ -24,6 +25,10 @@ class Progress:
     """Since the start."""
     batches: int = 0
     """Since the last line."""
+    failure: Failure | None = None
+    """Why the sink is not writing. Only a complete batch clears it; a restarted query proves nothing."""
+    writing_since: float | None = None
+    """When Python workers began their current attempt at a batch, by `clock`."""
     _told_batches: int = 0
     _fresh: Counters = field(default_factory=Counters)
     _told_at: float | None = None
@@ -32,6 +37,11 @@ class Progress:
         """Sum up one partition of a batch."""
         self.total.add(counters)
         self._fresh.add(counters)
+
+    def fail(self, reason: str) -> None:
+        """Record a failure; consecutive ones keep the time of the first."""
+        earlier = self.failure
+        self.failure = Failure(reason, earlier.since if earlier else time.time())
 
     @property
     def all_batches(self) -> int:

@@ -17,14 +17,16 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from kafkaio.arguments import parsed_kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work
 from sinks.command_line import check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.progress import Progress
-from sinks.running import PYTHON_WORKERS, Sink, start_triggered
+from sinks.running import PYTHON_WORKERS, Sink, Source, start_triggered
 from sinks.supervision import Supervisor
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
@@ -47,10 +49,12 @@ class RowSink:
     trigger: str = "microbatch"
     interval_ms: int = 5_000
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
+    topics: KafkaTopics = field(default_factory=KafkaTopics)
 
     def sink(self) -> Sink:
         """What is run."""
-        return Sink(self.name, PYTHON_WORKERS, self.supervised, self.interval_ms)
+        source = Source(self.kafka, self.topics, self.topic, self.trigger)
+        return Sink(self.name, PYTHON_WORKERS, self.supervised, self.interval_ms, source)
 
     def supervised(self, spark: SparkSession, started: Callable[[], None]) -> Supervisor:
         """Its supervisor."""
@@ -96,6 +100,10 @@ class RowDestination:
         return BatchWriter(
             lambda: self._store.positions([0]), self._work, dict(positions), progress, stopping
         )
+
+    def problem(self) -> str | None:
+        """See the protocol."""
+        return self._store.misconfiguration()
 
     def tidy(self) -> None:
         """Delete what is older than is kept."""
@@ -143,6 +151,7 @@ def parse_row_sink(
     if not given.database:
         parser.error(f"--database: name the database, or set {variable}")
     check_positive(parser, given, "interval_ms", "keep_days")
+    given.kafka = parsed_kafka(parser, given)
     given.topics = named_topics(parser, given)
     given.telemetry = parsed_telemetry(parser, given)
     return given

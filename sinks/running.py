@@ -13,16 +13,23 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from py4j.protocol import Py4JError  # type: ignore[import-untyped]
+from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
+from kafkaio.errors import KafkaIOError
+from kafkaio.preflight import check_access
+from sinks.batches import last_cause
 from sinks.command_line import AVAILABLE_NOW
 from sinks.errors import SinkError
 from sinks.observed import Watched, observed
+from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
 from stores import StoreUrlError
+from telemetry.health import Asked, Failure
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
 
@@ -44,6 +51,22 @@ RETRY_SECONDS = 60.0
 """After which a sink that has given up is tried again where it shares its process with others."""
 
 _JVM_GONE = (Py4JError, ConnectionError, EOFError)
+_BAD_URL = "its store's URL is invalid, or the driver is not installed; see the sink's log"
+
+
+@dataclass(frozen=True)
+class Source:
+    """What a sink reads."""
+
+    kafka: Kafka
+    topics: KafkaTopics
+    topic: str
+    trigger: str
+
+    @property
+    def is_continuous(self) -> bool:
+        """False for a one-off run, which must not overwrite the status of a running sink."""
+        return self.trigger != AVAILABLE_NOW
 
 
 @dataclass(frozen=True)
@@ -58,6 +81,8 @@ class Sink:
     """Makes the supervisor; its second argument is to be called when the first query runs."""
     interval_ms: int = 0
     """How long a batch gathers."""
+    source: Source | None = None
+    """Without it, the sink neither checks its access nor reports its status."""
 
 
 def start_triggered(
@@ -94,7 +119,7 @@ def run_sinks(
         name: The application's, for Spark.
         sinks: What to run.
         telemetry: How they tell of themselves.
-        retry_seconds: A sink that gives up is tried again after so long; None: it is not.
+        retry_seconds: A sink that gives up is tried again after so long, unless all have; None: it is not.
 
     Returns:
         0, or 1 with a sentence for each sink that gave up on standard error.
@@ -107,34 +132,68 @@ def run_sinks(
     logging.getLogger("alembic").setLevel(logging.WARNING)
     # The supervisor tells what a batch died of; py4j would show Python's stack as well.
     logging.getLogger("py4j").setLevel(logging.CRITICAL)
-    builder = SparkSession.builder.appName(name).config("spark.scheduler.mode", "FAIR")
-    for sink in sinks:
-        builder = builder.config(map=sink.settings)
-    spark = builder.getOrCreate()
-    # What a query dies of is told by the supervisor, in one line; Spark would tell it many times over, in hundreds.
-    spark.sparkContext.setLogLevel("FATAL")
     started = _Started(len(sinks))
-    running = [_Running(sink.name, spark, sink.supervised(spark, started), retry_seconds) for sink in sinks]
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: _stop(running))
+    running = [_Running(sink, started, retry_seconds) for sink in sinks]
+    failure = None
     try:
-        watched = [
-            Watched(one.name, one.supervisor, sink.interval_ms)
-            for one, sink in zip(running, sinks, strict=True)
-        ]
-        with observed(name, watched, telemetry.listen):
-            return 0 if _run_all(running) else 1
-    except _JVM_GONE:
-        _say(sys.stderr, "The sink has stopped: its Spark JVM is gone; start it again.")
-        return 1
-    except OSError as error:
-        if not error.filename:
+        _check_access([sink.source for sink in sinks if sink.source])
+        for one in running:
+            one.start_reporting()
+        return 0 if _run_in_spark(name, running, telemetry) else 1
+    except Exception as error:
+        failure = _explain(error)
+        if failure is None:
+            failure = f"it crashed: {type(error).__name__}: {last_cause(str(error))}"
             raise
-        _say(sys.stderr, f"The sink has not started: {error.filename} can't be listened on: {error.strerror}")
+        _say(sys.stderr, f"The sink has {'not started' if started.missing else 'stopped'}: {failure}")
         return 1
+    finally:
+        with ThreadPoolExecutor() as pool:  # each may wait for Kafka
+            list(pool.map(lambda one: one.stop_reporting(failure), running))
+
+
+def _check_access(sources: Sequence[Source]) -> None:
+    """An unreachable Kafka is no error here: the supervisors wait for it."""
+    for kafka in {source.kafka for source in sources}:
+        own = [source for source in sources if source.kafka == kafka]
+        states = {source.topics.states for source in own if source.is_continuous}
+        check_access(kafka, read={source.topic for source in own}, write=states)
+
+
+def _explain(error: Exception) -> str | None:
+    """The cause of an expected failure of the whole process."""
+    if isinstance(error, KafkaIOError):
+        return str(error)
+    if isinstance(error, Py4JJavaError):
+        return last_cause(str(error))
+    if isinstance(error, _JVM_GONE):
+        return "its Spark JVM is gone; start it again."
+    if isinstance(error, OSError) and error.filename:
+        return f"cannot use {error.filename}: {error.strerror}"
+    return None
+
+
+def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySettings) -> bool:
+    builder = SparkSession.builder.appName(name).config("spark.scheduler.mode", "FAIR")
+    for one in running:
+        builder = builder.config(map=one.sink.settings)
+    spark = builder.getOrCreate()
+    try:
+        # The supervisor logs a query's failure in one line; Spark would repeat it in hundreds.
+        spark.sparkContext.setLogLevel("FATAL")
+        watched = [one.supervise(spark) for one in running]
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: _stop(running))
+        with observed(name, watched, telemetry.listen, {"spark": Asked(lambda: _check_spark(spark))}):
+            return _run_all(spark, running)
     finally:
         with contextlib.suppress(*_JVM_GONE):
             spark.stop()
+
+
+def _check_spark(spark: SparkSession) -> Failure | None:
+    """Blocks while the JVM is frozen."""
+    return Failure("the Spark context has stopped") if spark.sparkContext._jsc.sc().isStopped() else None
 
 
 def _tell_which(record: logging.LogRecord) -> bool:
@@ -158,37 +217,67 @@ class _Started:
                 _say(sys.stdout, STARTED)
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Running:
     """One sink in its thread."""
 
-    name: str
-    spark: SparkSession
-    supervisor: Supervisor
+    sink: Sink
+    started: _Started
     retry_seconds: float | None
+    supervisor: Supervisor = field(init=False)
+    gave_up: str | None = None
+    """The reason, until it is tried again."""
+    _reporter: StatusReporter | None = None
 
-    def run(self) -> bool:
-        """Run it to its end; whether that came in order. Raises what tells that the JVM is gone."""
-        threading.current_thread().name = self.name
+    def start_reporting(self) -> None:
+        if (source := self.sink.source) and source.is_continuous:
+            self._reporter = StatusReporter(source.kafka, source.topics.states, self.sink.name)
+
+    def stop_reporting(self, process_failure: str | None) -> None:
+        if self._reporter:
+            self._reporter.close(self.gave_up or process_failure)
+
+    def supervise(self, spark: SparkSession) -> Watched:
+        self.supervisor = self.sink.supervised(spark, self._started)
+        watched = Watched(self.sink.name, self.supervisor, self.sink.interval_ms)
+        if self._reporter:
+            self._reporter.watch(watched)
+        return watched
+
+    def run(self, spark: SparkSession, all_sinks: Sequence[_Running]) -> bool:
+        """Run it to its end; False if the process must report a failure. Raises if the JVM is gone."""
+        threading.current_thread().name = self.sink.name
         # A pool of its own at Spark's scheduler: those of one pool wait for one another.
-        self.spark.sparkContext.setLocalProperty("spark.scheduler.pool", self.name)
+        spark.sparkContext.setLocalProperty("spark.scheduler.pool", self.sink.name)
         while True:
+            self.gave_up = None
             try:
                 self.supervisor.run()
             except (SinkError, StoreUrlError) as error:
                 _say(sys.stderr, f"The sink has stopped: {error}")
-                if self.retry_seconds is None:
-                    return False
-                if self.supervisor.stops_within(self.retry_seconds):
-                    return True
+                # In a malformed URL, the password may be anywhere.
+                self.gave_up = str(error) if isinstance(error, SinkError) else _BAD_URL
+                self.supervisor.progress.fail(self.gave_up)
             else:
                 return True
+            if all(one.gave_up for one in all_sinks):
+                _stop(all_sinks)
+                return False
+            if self.retry_seconds is None:
+                return False
+            if self.supervisor.stops_within(self.retry_seconds):
+                return True
+
+    def _started(self) -> None:
+        if self._reporter:
+            self._reporter.started()
+        self.started()
 
 
-def _run_all(running: Sequence[_Running]) -> bool:
+def _run_all(spark: SparkSession, running: Sequence[_Running]) -> bool:
     with ThreadPoolExecutor(len(running)) as pool:
         try:
-            runs = [pool.submit(one.run) for one in running]
+            runs = [pool.submit(one.run, spark, running) for one in running]
             done, _ = wait(runs, return_when=FIRST_EXCEPTION)
             for run in done:
                 run.result()  # what went wrong with one is the end of all

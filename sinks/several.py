@@ -2,7 +2,7 @@
 
 Run it with spark-submit, or as `python -m sinks.several`; spark-defaults.conf has settings that it needs too. It prints
 `SINK STARTED` when the queries of all run; SIGTERM ends them in order. A sink that gives up is tried again after a
-minute, and the others go on. What else a sink can be told, its own job can.
+minute while the others continue; the process exits when all have given up. Each sink's own job has more options.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 
 from contracts.archive import ArchiveFormat
+from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
 from sinks.archive import job as archive
 from sinks.command_line import AVAILABLE_NOW, named_topics, sink_parser
@@ -47,7 +48,10 @@ def parse_arguments(
     given = parser.parse_args(arguments)
     named_topics(parser, given)
     telemetry = parsed_telemetry(parser, given)
-    shared = ["--kafka", given.kafka, "--trigger", given.trigger, "--topic-prefix", given.topic_prefix]
+    kafka = parsed_kafka(parser, given)
+    shared = ["--kafka", kafka.bootstrap, "--trigger", given.trigger, "--topic-prefix", given.topic_prefix]
+    if given.kafka_config:
+        shared += ["--kafka-config", given.kafka_config]
     sinks = []
     if given.store:
         sinks.append(persisted.persisted_sink(persisted.parse_arguments([*shared, "--store", given.store])))

@@ -4,6 +4,7 @@ the store does not answer       → the batch waits (batches.py); before a query
 the store has fallen back       → a new query from where it stands now, at once
 Kafka does not answer           → wait for it
 the store is ahead of Kafka     → give up: a human must say which of the two is right
+a batch hangs                   → a new query
 anything else                   → a new query, a few times
 """
 
@@ -21,7 +22,8 @@ from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untype
 from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
-from kafkaio import Kafka
+from kafkaio import Kafka, KafkaException
+from kafkaio.offsets import Offsets
 from sinks.batches import last_cause
 from sinks.destination import Destination, Writer
 from sinks.errors import (
@@ -46,6 +48,8 @@ WATCH_SECONDS = 0.25
 """How often the query is asked how it is; bounds how long SIGTERM waits."""
 CHECK_SECONDS = 10.0
 """How often to look whether the store has fallen back: one that was emptied is rebuilt though nobody publishes."""
+STALL_SECONDS = 300.0
+"""How long workers may spend on a batch without moving any position. Doubled after each stall, in case it is slow."""
 TIDY_SECONDS = 3_600.0
 """How often what is past its time is looked for. Readers leave it out anyway; this frees the room."""
 
@@ -75,6 +79,9 @@ class Supervisor:
     """The newest query."""
     restarts: int = 0
     """How many queries were started after the first one."""
+    stall_seconds: float = STALL_SECONDS
+    _positions: Mapping[int, int | None] = field(default_factory=dict)
+    _moved_at: float = 0.0
     _stopping: threading.Event = field(default_factory=threading.Event)
     _announced: bool = False
     _failures: int = 0
@@ -96,7 +103,7 @@ class Supervisor:
             StoreUrlError: The URL does not name a store that there is.
         """
         try:
-            destination = patiently(self.open, self._stopping)
+            destination = patiently(self.open, self._stopping, self.progress.fail)
         except SinkStoppedError:
             return
         except Py4JJavaError as error:  # of Spark's file systems
@@ -120,6 +127,7 @@ class Supervisor:
                 _log.warning("%s; the log is read again from there", error)
             except LogUnavailableError as error:
                 _log.error("waiting: %s", error)
+                self.progress.fail(str(error))
                 self._stopping.wait(BACK_OFF_SECONDS)
             except (PySparkException, BatchFailedError, Py4JJavaError) as error:
                 if self._stopping.is_set():
@@ -132,15 +140,18 @@ class Supervisor:
     def _run_query(self, destination: Destination) -> None:
         """Run one query until it ends, or is to end."""
         ends = log_ends(self.kafka, self.topic)
-        positions = patiently(lambda: destination.positions(ends), self._stopping)
+        positions = patiently(lambda: destination.positions(ends), self._stopping, self.progress.fail)
         check_ends(positions, ends, self.topic, destination.remedy)
+        if problem := patiently(destination.problem, self._stopping):
+            _log.error("%s", problem)
         writer = destination.writer(positions, self.progress, self._stopping)
         with tempfile.TemporaryDirectory(
             prefix="checkpoint-", dir=self.scratch, ignore_cleanup_errors=True
         ) as checkpoint:
             query = self.query = self.start(writer, checkpoint)
             try:
-                self._watch(query, writer, destination)
+                with Offsets(self.kafka, committed=False, is_cancelled=self._stopping.is_set) as offsets:
+                    self._watch(query, writer, destination, offsets)
             except PySparkException:
                 if writer.failure is not None:
                     raise writer.failure from None
@@ -151,7 +162,9 @@ class Supervisor:
                 ):  # Where the JVM is gone, so is the query.
                     query.stop()
 
-    def _watch(self, query: StreamingQuery, writer: Writer, destination: Destination) -> None:
+    def _watch(
+        self, query: StreamingQuery, writer: Writer, destination: Destination, offsets: Offsets
+    ) -> None:
         check_at = time.monotonic() + self.check_seconds
         tidy_at = time.monotonic() + self.tidy_seconds
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
@@ -163,18 +176,30 @@ class Supervisor:
                 self._announced = True
                 self.started()
             self.progress.tell()
-            # A store that is away now is the business of the next batch.
-            with contextlib.suppress(StoreUnavailableError):
+            # Outages are left to the next batch and to the health checks.
+            with contextlib.suppress(StoreUnavailableError, KafkaException):
                 if time.monotonic() >= check_at:
                     check_at = time.monotonic() + self.check_seconds
-                    check_positions(writer.known, destination)
+                    positions = check_positions(writer.known, destination)
+                    # Spark follows a log that has shrunk, and workers would skip its new records as already stored.
+                    check_ends(positions, offsets.ends(self.topic), self.topic, destination.remedy)
+                    self._check_stall(positions)
                 if time.monotonic() >= tidy_at:
                     tidy_at = time.monotonic() + self.tidy_seconds
                     destination.tidy()
 
+    def _check_stall(self, positions: Mapping[int, int | None]) -> None:
+        now, since = self.progress.clock(), self.progress.writing_since
+        if positions != self._positions:
+            self._positions, self._moved_at = positions, now
+        if since is not None and (stalled := now - max(since, self._moved_at)) > self.stall_seconds:
+            self.stall_seconds *= 2
+            raise BatchFailedError(f"a batch has stored nothing for {stalled:.0f} s; check Spark's executors")
+
     def _back_off(self, error: Exception, ran_seconds: float) -> None:
         said = last_cause(str(error))
         _log.error("the query failed: %s", said)
+        self.progress.fail(f"the query failed: {said}")
         if ran_seconds > STEADY_SECONDS:
             self._failures = 0
         self._failures += 1
@@ -183,8 +208,8 @@ class Supervisor:
         self._stopping.wait(BACK_OFF_SECONDS * 2 ** (self._failures - 1))
 
 
-def check_positions(known: Mapping[int, int | None], destination: Destination) -> None:
-    """Check that a destination still has what it had.
+def check_positions(known: Mapping[int, int | None], destination: Destination) -> dict[int, int | None]:
+    """Check that a destination still has what it had; returns its positions.
 
     Raises:
         PositionLostError: It has fallen back.
@@ -192,9 +217,11 @@ def check_positions(known: Mapping[int, int | None], destination: Destination) -
     """
     # A copy from before the reading: a batch that ends meanwhile only moves the store forward.
     before = dict(known)
-    for partition, stands in destination.positions(before).items():
-        had = before[partition]
+    positions = destination.positions(before)
+    for partition, stands in positions.items():
+        had = before.get(partition)
         if had is not None and (stands is None or stands < had):
             raise PositionLostError(
                 f"the store has fallen back in partition {partition}, from {had} to {stands}"
             )
+    return positions

@@ -20,8 +20,10 @@ _log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 
-def patiently(attempt: Callable[[], T], stopping: threading.Event) -> T:
-    """Do something with the store, as often as it takes until the store answers.
+def patiently(
+    attempt: Callable[[], T], stopping: threading.Event, failed: Callable[[str], None] = lambda _: None
+) -> T:
+    """Retry until the store responds; `failed` receives the reason of each failed attempt.
 
     Raises:
         SinkStoppedError: The sink is to stop.
@@ -31,6 +33,7 @@ def patiently(attempt: Callable[[], T], stopping: threading.Event) -> T:
         try:
             return attempt()
         except StoreUnavailableError as error:
+            failed(str(error))
             if told_at is None or time.monotonic() - told_at > TELL_SECONDS:
                 told_at = time.monotonic()
                 _log.warning("waiting for the store: %s", error)

@@ -61,6 +61,9 @@ class ArchiveDestination:
         """See the protocol."""
         return ArchiveWriter(self._archive, self._topic, dict(positions), progress, stopping)
 
+    def problem(self) -> None:
+        """See the protocol; an archive has no server to misconfigure."""
+
     def tidy(self) -> None:
         """Compact what is over."""
         try:
@@ -102,6 +105,8 @@ class ArchiveWriter:
             self.progress.batches += 1
             begins = {partition: begin for partition, begin in self.known.items() if begin is not None}
             ends = batch_ends(self.checkpoint, batch_id, self.topic)
+            if any(end < begins.get(partition, 0) for partition, end in ends.items()):
+                raise PositionLostError(f"the offsets of {self.topic} have gone back to {ends}")
             self.archive.append(archived_records(batch), begins, {**begins, **ends})
         except SinkError as error:
             self.failure = error
@@ -112,6 +117,7 @@ class ArchiveWriter:
         records = sum(end - begins.get(partition, 0) for partition, end in ends.items())
         self.progress.add(Counters(records=records))
         self.known.update(ends)
+        self.progress.failure = None
 
 
 def check_begins(stands: Mapping[int, int], begins: Mapping[int, int]) -> None:

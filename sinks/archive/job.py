@@ -16,6 +16,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from kafkaio.arguments import parsed_kafka
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.archive.destination import Archive, ArchiveDestination, ArchiveWriter
@@ -23,7 +24,7 @@ from sinks.archive.parquet import ParquetArchive
 from sinks.command_line import check_positive, named_topics, sink_parser
 from sinks.destination import Writer
 from sinks.log import stream_log
-from sinks.running import Sink, SparkSettings, run_sink, start_triggered
+from sinks.running import Sink, Source, SparkSettings, run_sink, start_triggered
 from sinks.supervision import Supervisor
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
@@ -93,7 +94,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     compaction = CompactionSettings(given.file_mib << 20, given.settle_seconds, given.grace_seconds)
     topics = named_topics(parser, given)
     return Settings(
-        given.kafka, given.archive, topics, given.trigger, given.interval_ms,
+        parsed_kafka(parser, given), given.archive, topics, given.trigger, given.interval_ms,
         ArchiveFormat(given.format), given.tidy_seconds, compaction, parsed_telemetry(parser, given),
     )  # fmt: skip
 
@@ -135,9 +136,12 @@ def archive_sink(settings: Settings) -> Sink:
     """The sink."""
     needs = {**SPARK_SETTINGS, **DELTA_SETTINGS} if settings.format == ArchiveFormat.DELTA else SPARK_SETTINGS
     return Sink(
-        "sluicemq-archive", needs, lambda spark, started: supervised(spark, settings, started),
+        "sluicemq-archive",
+        needs,
+        lambda spark, started: supervised(spark, settings, started),
         settings.interval_ms,
-    )  # fmt: skip
+        Source(settings.kafka, settings.topics, settings.topics.publishes, settings.trigger),
+    )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

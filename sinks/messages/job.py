@@ -26,9 +26,17 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
         URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(
-        "sluicemq-messages", given.kafka, given.topics.publishes, MessageFormat(given.database),
-        message_columns, given.keep_days, given.trigger, given.interval_ms, given.telemetry,
-    )  # fmt: skip
+        "sluicemq-messages",
+        given.kafka,
+        given.topics.publishes,
+        MessageFormat(given.database),
+        message_columns,
+        given.keep_days,
+        given.trigger,
+        given.interval_ms,
+        given.telemetry,
+        given.topics,
+    )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import functools
+import json
 import logging
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Generator, Iterable, Mapping
+from contextlib import closing
 
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka, KafkaException
+from kafkaio.offsets import Offsets
 from sinks.batches import BatchWriter, Work
 from sinks.log import EMPTY_IT
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sinks.persisted.read_ahead import ReadAhead
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.progress import Progress
 from stores import Store
@@ -22,8 +28,10 @@ class PersistedDestination:
 
     remedy = EMPTY_IT
 
-    def __init__(self, settings: StoreSettings) -> None:
-        """Open the store.
+    def __init__(
+        self, settings: StoreSettings, kafka: Kafka | None = None, topics: KafkaTopics | None = None
+    ) -> None:
+        """Open the store. Without `kafka`, a full store does not drain and its deduplication offsets are not checked.
 
         Raises:
             StoreUrlError: The URL does not name a store that there is.
@@ -31,6 +39,9 @@ class PersistedDestination:
         """
         self._settings = settings
         self._store: Store = settings.open()
+        self._kafka = kafka
+        self._topics = topics or KafkaTopics(settings.prefix)
+        self._offsets = None if kafka is None else Offsets(kafka, committed=False, timeout=2.0)
 
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
         """See the protocol."""
@@ -40,9 +51,15 @@ class PersistedDestination:
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> BatchWriter:
         """See the protocol."""
-        return BatchWriter(
-            lambda: self._store.partition_position(0), self._work, dict(positions), progress, stopping
-        )
+        known = dict(positions)
+        writer = BatchWriter(lambda: self._store.partition_position(0), self._work, known, progress, stopping)
+        if self._kafka is not None:
+            writer.drain = functools.partial(self._drain, self._kafka, known, stopping)
+        return writer
+
+    def problem(self) -> str | None:
+        """See the protocol."""
+        return self._marks_beyond_source() or self._store.misconfiguration()
 
     def tidy(self) -> None:
         """Delete messages past their time to live."""
@@ -51,6 +68,39 @@ class PersistedDestination:
     def close(self) -> None:
         """See the protocol."""
         self._store.close()
+        if self._offsets is not None:
+            self._offsets.close()
+
+    def _marks_beyond_source(self) -> str | None:
+        if self._offsets is None:
+            return None
+        topic = self._topics.publishes
+        try:
+            partitions = range(self._offsets.partition_count(self._topics.persisted))
+            positions = [self._store.partition_position(partition) for partition in partitions]
+            ends = self._offsets.ends(topic)  # second, so that no mark is newer than the ends
+        except KafkaException:
+            return None  # an outage has its own check, and this sink needs no ACL on that topic
+        for position in filter(None, positions):
+            marks = json.loads(position.repeats)["marks"]
+            for partition, end in ends.items():
+                if (mark := marks.get(str(partition), -1)) >= end:
+                    return (
+                        f"the store has seen offset {mark} of {topic} partition {partition}, which ends at {end}, so "
+                        "new messages are dropped as duplicates; the topic was recreated or has lost records: see "
+                        "docs/kafka-format.md#when-offsets-go-back"
+                    )
+        return None
+
+    def _drain(
+        self, kafka: Kafka, known: dict[int, int | None], stopping: threading.Event
+    ) -> Generator[Work, None, None]:
+        with closing(ReadAhead(kafka, self._topics.persisted, self._store, stopping)) as ahead:
+            while True:
+                ahead.advance(known)
+                yield functools.partial(
+                    fold_partitions, task=FoldTask(self._settings, dict(known), ahead.finished)
+                )
 
     def _work(self, known: dict[int, int | None]) -> Work:
         return functools.partial(fold_partitions, task=FoldTask(self._settings, known))

@@ -10,19 +10,19 @@ from __future__ import annotations
 import functools
 import itertools
 import operator
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.persisted_log import PartitionFold
+from contracts.persisted_log import ClientChanges, PartitionFold
 from contracts.persisted_record import Message
 from sinks.outcomes import Counters, Outcome, Trouble, encode_outcome
 from sinks.partition_rows import is_behind, runs
 from sinks.persisted.records import Passed, read_records
 from sinks.persisted.store import StoreSettings
-from stores import StalePositionError, Store, StoreUnavailableError
+from stores import StalePositionError, Store, StoreFullError, StoreUnavailableError
 
 MAX_CHUNK_BYTES = 8 << 20
 """What one transaction brings at most, but for a last record: bounds the worker's memory, and how long all others wait
@@ -38,6 +38,8 @@ class FoldTask:
     store: StoreSettings
     known: dict[int, int | None]
     """Where each partition stood in the store when the driver last heard of it."""
+    finished: Mapping[int, Mapping[str, ClientChanges]] = field(default_factory=dict)
+    """See `ReadAhead.finished`; empty unless the store is full."""
 
 
 def fold_partitions(batches: Iterator[pa.RecordBatch], task: FoldTask) -> Iterator[pa.RecordBatch]:
@@ -58,7 +60,7 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
     folding: _Folding | None = None
     trouble, reason = None, None
     try:
-        folding = _Folding(_opened(task.store), partition, counters)
+        folding = _Folding(_opened(task.store), partition, counters, task.finished.get(partition, {}))
         if is_behind(folding.next_offset, known):
             trouble = Trouble.POSITION_LOST
             reason = (
@@ -68,6 +70,8 @@ def _fold(partition: int, batches: Iterator[pa.RecordBatch], task: FoldTask) -> 
             for rows in batches:
                 folding.take(rows)
             folding.write()
+    except StoreFullError as error:
+        trouble, reason = Trouble.STORE_FULL, str(error)
     except StoreUnavailableError as error:
         trouble, reason = Trouble.STORE_AWAY, str(error)
     except StalePositionError as error:
@@ -84,11 +88,14 @@ def _opened(settings: StoreSettings) -> Store:
 class _Folding:
     """One partition on its way into the store."""
 
-    def __init__(self, store: Store, partition: int, counters: Counters) -> None:
+    def __init__(
+        self, store: Store, partition: int, counters: Counters, finished: Mapping[str, ClientChanges]
+    ) -> None:
         """Reads where the store stands."""
         self._store = store
         self._partition = partition
         self._counters = counters
+        self._finished = finished
         with self._counting_operations():
             position = store.partition_position(partition)
         self.next_offset = position.next_offset if position else None
@@ -109,7 +116,10 @@ class _Folding:
                 fold.skip_to(offset + 1)
                 continue
             fold.take(record)
-            counters.messages += isinstance(record, Message)
+            if isinstance(record, Message):
+                counters.messages += 1
+                if self._finished:
+                    self._omit_if_finished(record)
             if self._room.is_used_up_by(record, fold):
                 self.write()
 
@@ -128,6 +138,12 @@ class _Folding:
             counters.stored += len(changes.added)
             counters.deleted += len(changes.deleted) + len(changes.received)
         self._fold, self._room = PartitionFold(batch.position), _Room()
+
+    def _omit_if_finished(self, message: Message) -> None:
+        """Called after the fold has taken it, because deduplication must see every message."""
+        later, changes = self._finished.get(message.client_id), self._fold.clients.get(message.client_id)
+        if later and changes and (message.offset in later.deleted or message.offset < (later.cleared or 0)):
+            changes.added.pop(message.offset, None)
 
     @contextmanager
     def _counting_operations(self) -> Iterator[None]:

@@ -54,7 +54,7 @@ def running_sink(
         started=started.set,
         kafka=log.bootstrap,
         topic=log.topics.persisted,
-        open=lambda: PersistedDestination(store),
+        open=lambda: PersistedDestination(store, log.bootstrap, log.topics),
         check_seconds=0.5,
     )
 

@@ -46,6 +46,9 @@ class PlayedDestination:
 
     at: int | None = 10
 
+    def problem(self):
+        return None
+
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
         if self.at is not None and self.at < 0:
             raise StoreUnavailableError("redis://h", "away")
@@ -77,6 +80,8 @@ def test_the_destination_is_up_to_date_behind_or_away(
     failure = check()
     assert failure is not None
     assert failure.since == (PlayedLog.oldest or 0) / 1_000
+    destination.problem = lambda: "it evicts"
+    assert check().reason == "it evicts"
     destination.at = -1
     failure = check()
     assert failure is not None

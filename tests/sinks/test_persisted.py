@@ -8,14 +8,20 @@ from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
+import redis
 from pyspark.sql import SparkSession
 
+from admin.kafka_topics import topic_administration
+from contracts.kafka_topics import KafkaTopic
 from sinks.errors import StoreAheadError
+from sinks.metrics import QueryCheck
+from sinks.persisted.destination import PersistedDestination
 from sinks.persisted.store import StoreSettings
 from stores import Limits, Store
 from tests.sinks.log import Log
 from tests.sinks.running import empty, kept_copy, running_sink, store_all, stored, wait_for_end
-from tests.stores.servers import StoreServer
+from tests.stores.rows import message, write
+from tests.stores.servers import StoreServer, eventually, running
 
 pytestmark = pytest.mark.live
 
@@ -221,3 +227,72 @@ def test_a_store_of_another_kafka_is_refused(spark: SparkSession, log: Log, sett
     other = Log(log.bootstrap, type(log.topics)(f"{log.topics.prefix}-other"), partitions=2)
     with pytest.raises(StoreAheadError, match="empty it, and it is built anew"):
         store_all(spark, other, settings)
+
+
+def test_a_full_redis_drains(spark, log):
+    with running("redis") as server:
+        settings = StoreSettings(**server.fresh())
+        with (
+            closing(settings.open()) as store,
+            redis.Redis.from_url(settings.url) as client,
+            running_sink(spark, log, settings) as sink,
+        ):
+            progress, empty_bytes = sink.supervisor.progress, client.info()["used_memory"]
+            queued = [log.message("returns", bytes(500_000)) for _ in range(6)]
+            log.message("expires", bytes(500_000))
+            wait_for_end(log, store)
+            client.config_set("maxmemory", empty_bytes + 2_000_000)
+            queued += [log.message("returns", bytes(500_000)) for _ in range(8)]
+            log.message("expires", bytes(500_000))
+            kept = log.messages("offline", 3)
+            eventually(lambda: progress.failure)
+            assert "it is full" in progress.failure.reason
+            log.acked("returns", *queued)
+            log.cleared("expires")
+            wait_for_end(log, store)
+            assert stored(log, store) == {
+                "returns": ([], set()),
+                "expires": ([], set()),
+                "offline": (kept, set()),
+            }
+            eventually(lambda: progress.failure is None)
+
+
+def test_a_failing_worker_is_named_until_a_batch_succeeds(spark, log, tmp_path, monkeypatch):
+    log.message("c")
+    with monkeypatch.context() as patch:
+        patch.setattr(PersistedDestination, "_work", lambda *_: lambda _: __import__("not_installed"))
+        with running_sink(spark, log, StoreSettings(f"sqlite:///{tmp_path}/store.db")) as sink:
+            check = QueryCheck(sink.supervisor)
+            eventually(lambda: sink.supervisor.restarts)
+            assert "No module named 'not_installed'" in check().reason
+            patch.undo()
+            eventually(lambda: check() is None)
+            assert sink.supervisor.progress.total.stored == 1
+
+
+def test_a_log_that_is_recreated_stops_a_running_sink(spark, log, tmp_path):
+    settings = StoreSettings(f"sqlite:///{tmp_path}/store.db")
+    log.messages("c", 5)
+    with closing(settings.open()) as store, running_sink(spark, log, settings, interval_ms=600_000) as sink:
+        wait_for_end(log, store)
+        with topic_administration(log.bootstrap) as administration:
+            administration.remove(log.topics.persisted)
+        Log(log.bootstrap, log.topics, log.partitions)
+        with pytest.raises(StoreAheadError, match="up to 5, but it ends at 0"):
+            sink.wait()
+
+
+def test_deduplication_offsets_beyond_the_source_are_reported(log, tmp_path):
+    source = KafkaTopic(log.topics.publishes, 1)
+    with topic_administration(log.bootstrap) as administration:
+        administration.create([source])
+    settings = StoreSettings(f"sqlite:///{tmp_path}/store.db")
+    with (
+        closing(settings.open()) as store,
+        closing(PersistedDestination(settings, log.bootstrap, log.topics)) as destination,
+    ):
+        assert destination.problem() is None
+        write(store, message(7))
+        eventually(destination.problem)
+        assert f"offset 7 of {source.name} partition 0, which ends at 0" in destination.problem()

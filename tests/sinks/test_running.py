@@ -11,6 +11,7 @@ from py4j.protocol import Py4JNetworkError  # type: ignore[import-untyped]
 
 from sinks import running
 from sinks.errors import SinkFailedError
+from sinks.progress import Progress
 from sinks.running import STARTED, Sink, run_sinks
 from telemetry.settings import TelemetrySettings
 
@@ -22,6 +23,7 @@ class Supervised:
 
     def __init__(self, errors: list[Exception], started: Callable[[], None], ends: bool) -> None:
         self.runs = 0
+        self.progress = Progress()
         self._errors = iter(errors)
         self._started = started
         self._stopping = threading.Event()
@@ -74,6 +76,11 @@ def test_one_gives_up_and_the_other_goes_on(capsys: pytest.CaptureFixture[str]) 
     assert run_sinks("both", [failing, healthy], QUIET, retry_seconds=None) == 1
     assert [each.runs for each in made] == [1]
     assert STARTED not in capsys.readouterr().out
+
+
+def test_the_process_exits_when_all_have_given_up():
+    sinks = [sink(SinkFailedError("no pandas"))[0] for _ in range(2)]
+    assert run_sinks("both", sinks, QUIET, retry_seconds=30) == 1
 
 
 def test_the_jvms_end_is_the_end_of_all(capsys: pytest.CaptureFixture[str], spark: MagicMock) -> None:

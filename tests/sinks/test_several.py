@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import MagicMock
+
 import pytest
 
 from sinks.running import RETRY_SECONDS
@@ -58,3 +60,22 @@ def test_bad_arguments_are_told(
     with pytest.raises(SystemExit):
         parse_arguments([*KAFKA, *arguments])
     assert sentence in capsys.readouterr().err
+
+
+def test_the_kafka_config_reaches_the_source_of_every_sink(tmp_path):
+    file = tmp_path / "client.properties"
+    file.write_text(
+        "bootstrap.servers=127.0.0.1:1\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n"
+        "sasl.username=me\nsasl.password=hunter2\n"
+    )
+    arguments = ["--store", "s", "--archive", "a", "--message-store", "m", "--statistics-store", "s"]
+    sinks = parse_arguments(["--kafka-config", str(file), "--topic-prefix", "mine", *arguments])[0]
+    assert [sink.source.topics.prefix for sink in sinks] == ["mine"] * 4
+    for sink in sinks:
+        spark = MagicMock()
+        options = spark.readStream.format.return_value.options
+        options.side_effect = InterruptedError  # the rest of the query needs a JVM
+        with pytest.raises(InterruptedError):
+            sink.supervised(spark, lambda: None).start(MagicMock(known={}), "checkpoint")
+        assert "hunter2" in options.call_args.kwargs["kafka.sasl.jaas.config"]
+        assert "hunter2" not in repr(sink)

@@ -1,0 +1,97 @@
+"""Publishes a sink's health to `tbmq.sys.state`, for `sluicemq status`, the console and `sluicemq up`.
+
+It starts before Spark does, so a sink that crashes at startup is reported too. Records that Kafka does not accept are
+dropped; readers then see an unresponsive sink.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import threading
+from dataclasses import replace
+
+from contracts import state_record
+from contracts.state_record import FailingCheck, SinkState
+from contracts.wall_clock import epoch_ms
+from kafkaio import Kafka, KafkaError, KafkaException, Message
+from kafkaio.clients import new_producer
+from sinks.observed import Watched
+from telemetry.health import Health
+from telemetry.version import installed_version
+
+INTERVAL_SECONDS = 5.0
+GRACE_MS = 15_000
+"""How long a check may fail unreported: longer than a leader election. A failed batch is reported at once."""
+_FLUSH_SECONDS = 3.0
+_URL_LOGIN = re.compile(r"(?<=://)\S+@")
+
+_log = logging.getLogger(__name__)
+
+
+class StatusReporter:
+    """Reports from its own thread, from construction until `close`."""
+
+    def __init__(self, kafka: Kafka, topic: str, name: str) -> None:
+        self._topic = topic
+        self._state = SinkState(name, 0, INTERVAL_SECONDS, epoch_ms(), "starting", installed_version())
+        self._sink: Watched | None = None
+        self._health = Health()
+        self._is_rejected = False
+        self._closing = threading.Event()
+        # Not idempotent, so it has no fatal errors; one request at a time keeps the order.
+        self._producer = new_producer(
+            kafka, {"enable.idempotence": False, "max.in.flight": 1, "message.timeout.ms": 15_000}
+        )
+        self._thread = threading.Thread(target=self._run, name="status-reporter", daemon=True)
+        self._thread.start()
+
+    def watch(self, sink: Watched) -> None:
+        """Include this sink's checks from now on."""
+        self._sink, self._health = sink, Health.of(sink.checks)
+
+    def started(self) -> None:
+        """Report that the first query runs."""
+        self._state = replace(self._state, state="running")
+        self._publish(self._batch_failure())  # at once: a script may run `status` next
+
+    def close(self, failure: str | None) -> None:
+        """Report a clean stop, or why the sink exits."""
+        self._closing.set()
+        self._thread.join()
+        self._state = replace(self._state, state="failed" if failure else "stopped")
+        self._publish([FailingCheck("query", failure, epoch_ms())] if failure else [])
+        self._producer.flush(_FLUSH_SECONDS)
+
+    def _run(self) -> None:
+        while not self._closing.is_set():
+            checks = state_record.failing_checks(self._health.failing())
+            lasting = [check for check in checks if epoch_ms() - check.since_ms >= GRACE_MS]
+            self._publish(self._batch_failure() or lasting)
+            self._closing.wait(INTERVAL_SECONDS)
+
+    def _batch_failure(self) -> list[FailingCheck]:
+        failure = self._sink.supervisor.progress.failure if self._sink else None
+        return [FailingCheck("query", failure.reason, round(1_000 * (failure.since or 0)))] if failure else []
+
+    def _publish(self, failing: list[FailingCheck]) -> None:
+        state = replace(
+            self._state,
+            at_ms=epoch_ms(),
+            restarts=self._sink.supervisor.restarts if self._sink else 0,
+            # Reasons quote libraries, which quote URLs; every user of the console can read them.
+            failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
+        )
+        key, value = state_record.encode(state)
+        try:
+            self._producer.poll(0)
+            self._producer.produce(self._topic, value, key, on_delivery=self._delivered)
+        except KafkaException as error:
+            self._delivered(error.args[0])
+
+    def _delivered(self, error: KafkaError | None, _: Message | None = None) -> None:
+        if error is not None and not self._is_rejected:
+            _log.warning(
+                "Cannot report the status of %s to %s: %s", self._state.name, self._topic, error.str()
+            )
+        self._is_rejected = error is not None
