@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from admin.cli.console import out
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.errors import AdminError
 from contracts.kafka_topics import DEFAULT_PREFIX
 
 if TYPE_CHECKING:
@@ -25,43 +27,57 @@ if TYPE_CHECKING:
 
 
 def status(
-    kafka: Annotated[
-        str, typer.Option(envvar="TB_KAFKA_SERVERS", help="Kafka bootstrap servers, HOST:PORT,HOST:PORT.")
-    ],
-    topic_prefix: Annotated[
-        str, typer.Option(envvar="TB_KAFKA_TOPIC_PREFIX", help="First part of all Kafka topic names.")
-    ] = DEFAULT_PREFIX,
+    kafka: KafkaServers = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     once: Annotated[bool, typer.Option("--once", help="Print it once, and end.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print it once as JSON, and end.")] = False,
     interval: Annotated[float, typer.Option(min=0.2, max=3600, help="Seconds between two looks.")] = 2.0,
+    kafka_config: KafkaConfig = None,
+    forget_sink: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Remove a retired sink from the list, and exit.")
+    ] = None,
 ) -> None:
-    """Show gateways, sessions, messages and the router, live, until Ctrl-C.
+    """Show gateways, sessions, messages, the router and the sinks, live, until Ctrl-C.
 
-    Exit status 1 with --once and --json when something is amiss.
+    With --once or --json, the exit status is 1 if there is any warning.
     """
     from admin.cluster.cluster import ClusterSettings, open_cluster
 
-    with open_cluster(ClusterSettings(kafka, topic_prefix)) as cluster:
-        if as_json or once or not sys.stdout.isatty():
+    states = [topic_names(topic_prefix).states]
+    connection = checked_connection(kafka, kafka_config, read=states, write=states if forget_sink else ())
+    with open_cluster(ClusterSettings(connection, topic_prefix)) as cluster:
+        if forget_sink is not None:
+            _forget(cluster, forget_sink)
+        elif as_json or once or not sys.stdout.isatty():
             _once(cluster, as_json=as_json)
         else:
             _live(cluster, interval)
 
 
-def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
-    from admin.cluster.nodes import nodes_of, router_of
+def _forget(cluster: ObservedCluster, sink: str) -> None:
+    from admin.clients.errors import ClusterError
 
-    found = cluster.overview()
+    try:
+        cluster.forget_sink(sink)
+    except ClusterError as error:
+        raise AdminError(f"Nothing was removed: {error}.") from error
+
+
+def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
+    from admin.cli.status_page import Page
+
+    found, nodes, router = _look(cluster)  # once, so that the exit status matches the output
     if as_json:
-        view = cluster.states.view
         shown = {
             "overview": asdict(found),
-            "nodes": [asdict(node) for node in nodes_of(view)],
-            "router": asdict(router_of(view)),
+            "nodes": [asdict(node) for node in nodes],
+            "router": asdict(router),
         }
         print(json.dumps(shown))  # noqa: T201 - for programs; rich would wrap and colour it
     else:
-        out.print(_page(cluster).render(out.width))
+        page = Page()
+        page.take(found, nodes, router)
+        out.print(page.render(out.width))
     if found.warnings:
         raise typer.Exit(1)
 

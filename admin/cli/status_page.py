@@ -14,7 +14,7 @@ from rich.text import Text
 
 from admin.cli.cells import plain
 from admin.cluster.nodes import Node, RouterDetails
-from admin.cluster.overview import Overview
+from admin.cluster.overview import FAILING, Overview, SinkSummary
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _KEPT = 60
@@ -75,14 +75,25 @@ class Page:
             f"{number(sessions.connected)} connected of {total}",
             f"{number(overview.subscriptions)} subscriptions",
         )
-        state = Text(router.state.replace("_", " "), _STYLES.get(router.state, _BAD))
+        state = _state(router)
         generation = "" if router.generation is None else f", generation {router.generation}"
         rolled = f"{router.rollovers} rollovers, {router.restarts} restarts"
         table.add_row("router", Text.assemble(state, generation), rolled)
         p50, p99 = (_ms(value) for value in (router.latency_p50_ms, router.latency_p99_ms))
         backlog = "?" if router.backlog is None else number(router.backlog)
         table.add_row("latency", f"p50 {p50}, p99 {p99}", f"{backlog} messages behind")
+        for sink in overview.sinks:
+            table.add_row(
+                "sink", Text.assemble(plain(sink.name), " ", _state(sink)), f"{sink.restarts} restarts"
+            )
         return table
+
+
+def _state(component: Node | RouterDetails | SinkSummary) -> Text:
+    state = FAILING if component.failing and component.state in _STYLES else component.state
+    text = plain(state.replace("_", " "))
+    text.stylize(_STYLES.get(state, _BAD))
+    return text
 
 
 def _title(overview: Overview) -> Text:
@@ -100,7 +111,7 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
     columns += [Column(name, justify="right", no_wrap=True) for name in names]
     table = Table(*columns, box=SIMPLE_HEAD, pad_edge=False, width=min(width, 100))
     for node in nodes:
-        state = Text(node.state, _STYLES.get(node.state, _BAD))
+        state = _state(node)
         if node.state == "living":
             cells = [
                 number(node.connections),

@@ -1,7 +1,8 @@
 """What can be known of a running cluster, for the API and for `sluicemq status`: from Kafka and the databases alone.
 
-states     what gateways and router say of themselves, read by a thread
-overview   that in a few numbers, and what is amiss
+states     the state records of gateways, router and sinks, read by a thread
+problems   what is wrong according to them
+overview   both in a few numbers and warnings
 nodes      gateways and router with all their details
 topic_list Kafka topics, and what about them is not as it must be
 kafka      Kafka topics, consumer groups and offsets

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from admin.clients.errors import ConflictError, NotFoundError
 from admin.cluster.kafka import KafkaObserver
 from admin.cluster.nodes import TablePartition, table_version
 from admin.cluster.overview import Overview, overview
@@ -19,6 +20,7 @@ from admin.errors import AdminError, KafkaUnavailableError
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.session_census import Census
+from contracts.state_record import sink_key
 from kafkaio import Kafka
 
 _CENSUS_SECONDS = 5.0
@@ -120,6 +122,20 @@ class ObservedCluster:
     def forget(self, key: bytes) -> None:
         """Take a part off the list of those that say how they are."""
         self._reader.forget(key)
+
+    def forget_sink(self, name: str) -> None:
+        """Remove a retired sink from the list, and with it its warning.
+
+        Raises:
+            NotFoundError: No such sink has reported.
+            ConflictError: It is running.
+        """
+        known = {state.name: seen for state, seen in self.states.view.sinks()}
+        if name not in known:
+            raise NotFoundError(f"there is no sink {name!r}; known sinks: {', '.join(known) or 'none'}")
+        if known[name].life == LIVING:
+            raise ConflictError(f"{name} is running: stop it first")
+        self.forget(sink_key(name))
 
     def close(self) -> None:
         """Let go of everything."""

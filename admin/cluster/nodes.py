@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, life_of, summary
 from admin.cluster.states import LIVING, StateView
-from contracts.state_record import Authentication, Rates, RouterSeen
+from contracts.state_record import Authentication, FailingCheck, Rates, RouterSeen
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,7 @@ class Node:
     authentication: Authentication
     share_strategies: Mapping[str, str]
     counters: Mapping[str, int]
+    failing: tuple[FailingCheck, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -72,6 +73,7 @@ class RouterDetails:
     latency_p99_ms: float | None
     backlog: int | None
     table: list[TablePartition]
+    failing: tuple[FailingCheck, ...] = ()
 
 
 def nodes_of(view: StateView) -> list[Node]:
@@ -95,6 +97,7 @@ def nodes_of(view: StateView) -> list[Node]:
             authentication=state.authentication,
             share_strategies=state.share_strategies,
             counters=state.counters,
+            failing=state.failing,
         )
         for state, seen in view.gateways()
     ]
@@ -126,6 +129,7 @@ def router_of(view: StateView) -> RouterDetails:
         latency_p99_ms=short.latency_p99_ms,
         backlog=short.backlog,
         table=[TablePartition(number, version) for number, version in enumerate(table_version(view))],
+        failing=state.failing if state else (),
     )
 
 

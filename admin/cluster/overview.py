@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from statistics import median
 
+from admin.cluster.problems import problems
 from admin.cluster.states import LIVING, SILENT, STOPPED, Seen, StateView
 from contracts.session_census import Census
-from contracts.state_record import GatewayState, Rates, RouterState
+from contracts.state_record import FailingCheck, Rates, RouterState
 
 UNKNOWN = "unknown"
 """The router's state where it has never said anything."""
-_UNANSWERED = 10
-"""As many probes without an answer mean that the router stands still (`edge.gateway.probing`)."""
+FAILING = "failing"
+"""A sink's state while it runs and a check fails."""
 
 
 @dataclass(frozen=True)
@@ -49,6 +50,19 @@ class RouterSummary:
     """That of the gateway that sees the highest."""
     backlog: int | None
     """Records of `tbmq.msg.all` that are not proven to be routed; null where no gateway knows."""
+    failing: tuple[FailingCheck, ...] = ()
+
+
+@dataclass(frozen=True)
+class SinkSummary:
+    """A sink."""
+
+    name: str
+    state: str
+    """`starting`, `running`, `failing`, `failed`, `stopped` or `silent`."""
+    seen_ms_ago: int
+    restarts: int
+    failing: tuple[FailingCheck, ...]
 
 
 @dataclass(frozen=True)
@@ -63,6 +77,7 @@ class Overview:
     router: RouterSummary
     warnings: list[str]
     """For people; none when all is well."""
+    sinks: list[SinkSummary] = field(default_factory=list)
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -80,6 +95,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
     }
     router = summary(view)
     connected = sum(state.connections for state in living)
+    outage = [f"{trouble[0].upper()}{trouble[1:]}."] if trouble else []
     return Overview(
         at_ms=round(1000 * view.wall_clock()),
         messages=total([state.messages for state in living]),
@@ -92,7 +108,8 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         subscriptions=sum(state.subscriptions for state in living),
         nodes=Nodes(len(living), named[SILENT], named[STOPPED]),
         router=router,
-        warnings=_warnings(gateways, view.router(), router, trouble),
+        warnings=outage + [problem.text for problem in problems(view)],
+        sinks=sinks_of(view),
     )
 
 
@@ -118,6 +135,7 @@ def summary(view: StateView) -> RouterSummary:
         latency_p50_ms=round(median(one.p50 for one in latencies), 2) if latencies else None,
         latency_p99_ms=max((one.p99 for one in latencies), default=None),
         backlog=max(backlogs, default=None),
+        failing=router[0].failing if router else (),
     )
 
 
@@ -126,34 +144,14 @@ def life_of(state: RouterState, seen: Seen) -> str:
     return SILENT if seen.life == SILENT else state.state
 
 
-def _warnings(
-    gateways: Sequence[tuple[GatewayState, Seen]],
-    router: tuple[RouterState, Seen] | None,
-    seen: RouterSummary,
-    trouble: str | None,
-) -> list[str]:
-    found = [] if trouble is None else [f"{trouble[0].upper()}{trouble[1:]}."]
-    living = [state for state, one in gateways if one.life == LIVING]
-    found += [
-        f"{state.node} has been silent for {one.seconds_ago:.0f} s: look whether it runs, or take it off the list."
-        for state, one in gateways
-        if one.life == SILENT
-    ]
-    if not living:
-        found.append("No gateway says that it lives.")
-    if router is not None and seen.state == SILENT:
-        found.append(f"The router has been silent for {router[1].seconds_ago:.0f} s: look whether it runs.")
-    elif router is not None and seen.state in ("failed", "waiting_for_kafka", "restarting", "stopped"):
-        why = f": {router[0].last_failure}" if router[0].last_failure else ""
-        found.append(f"The router is {seen.state.replace('_', ' ')}{why}.")
-    unanswered = [state.node for state in living if state.router.outstanding_probes > _UNANSWERED]
-    if unanswered:
-        found.append(f"The router does not answer {', '.join(unanswered)}: messages wait in Kafka.")
-    if router is not None and router[0].quarantine:
-        found.append(f"The router writes nothing to {', '.join(router[0].quarantine)}, which are missing.")
-    found += [
-        f"{state.node} keeps its authentication providers: {state.authentication.error}."
-        for state in living
-        if state.authentication.error
-    ]
+def sinks_of(view: StateView) -> list[SinkSummary]:
+    """All sinks that have reported, by name."""
+    found = []
+    for sink, seen in view.sinks():
+        state = (
+            SILENT if seen.life == SILENT else FAILING if seen.life == LIVING and sink.failing else sink.state
+        )
+        found.append(
+            SinkSummary(sink.name, state, round(1000 * seen.seconds_ago), sink.restarts, sink.failing)
+        )
     return found

@@ -1,4 +1,4 @@
-"""What gateways and the router have said of themselves last, and who is silent."""
+"""The latest state record of each component, and which components have stopped reporting."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
 from contracts.errors import RecordError
-from contracts.state_record import GatewayState, RouterState, silent_after
-from kafkaio import Kafka, KafkaError, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer
+from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, silent_after
+from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
+from kafkaio.batches import Batch, last_per_key
+from kafkaio.reader import LogReader
 
 LIVING, SILENT, STOPPED = "living", "silent", "stopped"
-_POLL_SECONDS = 0.5  # how long stopping may take
-_FIRST_LOOK_SECONDS = 15.0
-"""For all that Kafka has of it to be read; some thousand records."""
+_FIRST_LOOK_SECONDS = 25.0
+"""To read the whole topic, even if its leader has just frozen."""
 GONE = "Kafka does not answer: check that it runs, and the address"
 """As trouble: none of its brokers can be reached."""
 
@@ -28,7 +28,7 @@ GONE = "Kafka does not answer: check that it runs, and the address"
 class Seen:
     """A part's newest record, and how long ago it came."""
 
-    state: GatewayState | RouterState
+    state: ComponentState
     seconds_ago: float
 
     @property
@@ -50,7 +50,7 @@ class StateView:
 
     clock: Callable[[], float] = time.monotonic
     wall_clock: Callable[[], float] = time.time
-    _found: dict[bytes, tuple[GatewayState | RouterState, float]] = field(default_factory=dict)
+    _found: dict[bytes, tuple[ComponentState, float]] = field(default_factory=dict)
 
     def take(self, key: bytes | None, value: bytes | None, *, is_new: bool) -> None:
         """Take in a record; one that is not of the documented form is passed over."""
@@ -75,7 +75,12 @@ class StateView:
         state, at = self._found.get(state_record.ROUTER_KEY, (None, 0.0))
         return (state, self._seen(state, at)) if isinstance(state, RouterState) else None
 
-    def _seen(self, state: GatewayState | RouterState, at: float) -> Seen:
+    def sinks(self) -> list[tuple[SinkState, Seen]]:
+        """All sinks, by name."""
+        found = sorted(self._found.copy().items())
+        return [(state, self._seen(state, at)) for _, (state, at) in found if isinstance(state, SinkState)]
+
+    def _seen(self, state: ComponentState, at: float) -> Seen:
         return Seen(state, max(0.0, self.clock() - at))
 
 
@@ -115,13 +120,15 @@ class StateReader:
         self._topic = topic
         self._first_look = threading.Event()
         self._patient_until = time.monotonic() + _FIRST_LOOK_SECONDS
-        self._is_closing = threading.Event()
-        self._consumer = new_consumer(
-            kafka, {"enable.partition.eof": True, "error_cb": self._failed}, logged=True
+        self._reader = LogReader(
+            kafka, "states", self._take, with_ends=True, overrides={"error_cb": self._failed}
         )
-        self._consumer.assign([TopicPartition(topic, 0, 0)])
-        self._thread = threading.Thread(target=self._run, name="states", daemon=True)
-        self._thread.start()
+        self._reader.start([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+
+    @property
+    def is_caught_up(self) -> bool:
+        """Whether the end of the topic has been reached once."""
+        return self._first_look.is_set()
 
     def wait(self) -> bool:
         """See `States`."""
@@ -144,31 +151,21 @@ class StateReader:
 
     def close(self) -> None:
         """Read no more."""
-        self._is_closing.set()
-        self._thread.join()
-        self._consumer.close()
+        self._reader.stop()
 
-    def _run(self) -> None:
-        while not self._is_closing.is_set():
-            message = self._consumer.poll(_POLL_SECONDS)
-            if message is None:
-                continue
-            error = message.error()
-            if error is None:
-                self.trouble = None
-                self.view.take(message.key(), message.value(), is_new=self._first_look.is_set())
-            elif error.code() == KafkaError._PARTITION_EOF:
-                self.trouble = None
-                self._first_look.set()
-            else:
-                self.trouble = self._told(error)
+    def _take(self, batch: Batch) -> None:
+        for record in last_per_key([batch.records]):
+            self.view.take(record.key(), record.value(), is_new=self.is_caught_up)
+        self.trouble = None if batch.records or batch.ends else self._explain(batch.errors[-1])
+        if batch.ends:
+            self._first_look.set()
 
-    def _told(self, error: KafkaError) -> str:
+    def _explain(self, error: KafkaError) -> str:
         if error.code() in (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC):
             return f"Kafka has no topic {self._topic}: run `sluicemq topics create`"
-        return f"Kafka does not give {self._topic}: {error.str()}"
+        return f"cannot read {self._topic}: {error.str()}"
 
     def _failed(self, error: KafkaError) -> None:
-        # What concerns no partition, librdkafka tells here alone.
+        # librdkafka reports errors that concern no partition only here.
         if error.code() == KafkaError._ALL_BROKERS_DOWN:
             self.trouble = GONE

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from admin.cluster.kafka import KafkaObserver
 from admin.kafka_topics import Difference, compare
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from kafkaio.topics import configured_overrides
 
 
 @dataclass(frozen=True)
@@ -122,7 +123,7 @@ class TopicList:
         found = names.shared(*counts)
         for node in nodes:
             found += names.of_node(node)
-        return {topic.name: topic for topic in found}
+        return {topic.name: topic for topic in map(configured_overrides().apply, found)}
 
 
 def _differences(wanted: KafkaTopic | None, found: KafkaTopic | None) -> list[TopicDifference]:

@@ -14,7 +14,7 @@ from admin.api.caller import Operator, Viewer
 from admin.api.needs import NeedsCluster, NeedsStatistics
 from admin.api.problems import ProblemError
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
-from admin.cluster.overview import Overview
+from admin.cluster.overview import Overview, SinkSummary, sinks_of
 from admin.cluster.states import LIVING
 from contracts.state_record import gateway_key
 from identity.errors import InvalidError
@@ -89,6 +89,18 @@ def forget_node(node: str, _: Operator, cluster: NeedsCluster) -> None:
 def show_router(_: Viewer, cluster: NeedsCluster) -> RouterDetails:
     """Show the router."""
     return replace(router_of(cluster.states.view), table=cluster.table())
+
+
+@router.get("/sinks")
+def list_sinks(_: Viewer, cluster: NeedsCluster) -> list[SinkSummary]:
+    """List the sinks with their failing checks."""
+    return sinks_of(cluster.states.view)
+
+
+@router.delete("/sinks/{name}", status_code=HTTPStatus.NO_CONTENT)
+def forget_sink(name: str, _: Operator, cluster: NeedsCluster) -> None:
+    """Remove a retired sink from the list."""
+    cluster.forget_sink(name)
 
 
 @router.get("/statistics")

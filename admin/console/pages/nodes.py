@@ -67,6 +67,8 @@ def _is_gone(row: Row) -> bool:
 
 
 def _node_state(row: Row) -> Cell:
+    if row["state"] == "living" and row["failing"]:
+        return Cell("Failing", tone="bad", note=listed([check["name"] for check in row["failing"]]))
     state, tone = NODE_STATES[row["state"]]
     return Cell(
         state,
@@ -95,6 +97,8 @@ async def node(view: View) -> None:
 
 def _tell_node(found: dict[str, Any]) -> None:
     authentication = found["authentication"]
+    for check in found["failing"]:
+        notice(sentence(check["reason"]), "bad")
     if authentication["error"]:
         notice(sentence(authentication["error"]), "bad")
     with ui.element("div").classes("grid"):

@@ -20,7 +20,7 @@ SECONDS_BETWEEN = 5.0
 ROUTER_STATES = {
     "running": ("Running", "good"), "rolling_over": ("Rolling over", "good"), "starting": ("Starting", "warn"),
     "waiting_for_kafka": ("Waiting for Kafka", "bad"), "failed": ("Failed", "bad"), "stopped": ("Stopped", "bad"),
-    "silent": ("Silent", "bad"), "unknown": ("Unknown", "warn"),
+    "restarting": ("Restarting", "bad"), "silent": ("Silent", "bad"), "unknown": ("Unknown", "warn"),
 }  # fmt: skip
 _RECENT = Recent()
 _BY_NODE: dict[str, Recent] = {}
@@ -76,6 +76,12 @@ _CHARTS = {
 }
 
 
+def router_state(router: dict[str, Any]) -> tuple[str, str]:
+    """The label and tone of the router, as `/router` or `/overview` describes it."""
+    label, tone = ROUTER_STATES.get(router["state"], (router["state"], ""))
+    return ("Failing", "bad") if router["failing"] and tone != "bad" else (label, tone)
+
+
 def _chart(title: str) -> ui.echart:
     with ui.element("section").classes("card"):
         heading(2, title)
@@ -98,7 +104,7 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
         figures.set(
             "latency", f"{router['latency_p50_ms']:.1f} ms", f"99 % within {router['latency_p99_ms']:.1f} ms"
         )
-    state, _ = ROUTER_STATES.get(router["state"], (router["state"], ""))
+    state, _ = router_state(router)
     silent = f", {listed(nodes['silent'])} silent" if nodes["silent"] else ""
     figures.set("router", state, f"{counted(nodes['living'], 'node')}{silent}")
 

@@ -7,10 +7,10 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.listing import Cell
-from admin.console.pages.overview import ROUTER_STATES
+from admin.console.pages.overview import router_state
 from admin.console.parts import facts, heading, notice, page_head
 from admin.console.shell import console_page
-from admin.console.view import View
+from admin.console.view import View, sentence
 from admin.words import ago, counted, duration, listed, moment
 from contracts.wall_clock import epoch_ms
 
@@ -36,7 +36,9 @@ async def router(view: View) -> None:
 
 def _tell_router(found: dict[str, Any]) -> None:
     now_ms = epoch_ms()
-    state, tone = ROUTER_STATES.get(found["state"], (found["state"], ""))
+    state, tone = router_state(found)
+    for check in found["failing"]:
+        notice(sentence(check["reason"]), "bad")
     if found["last_failure"]:
         notice(f"Its last failure: {found['last_failure']}", "warn")
     with ui.element("div").classes("grid"):

@@ -13,7 +13,8 @@ from admin.cluster.sinks import SinkUrls
 from admin.cluster.states import GONE
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopic
-from tests.admin.cluster.house import GATEWAY, ROUTER, PlayedParts
+from contracts.state_record import FailingCheck
+from tests.admin.cluster.house import GATEWAY, ROUTER, SINK, PlayedParts
 
 REQUESTS = "tbmq.client.session.event.request"
 ROUTES = [
@@ -68,9 +69,27 @@ def test_overview(admin: TestClient, played: PlayedParts) -> None:
     assert shown["sessions"] == {"connected": 2, "total": 12, "applications": 3}
     assert shown["nodes"] == {"living": 1, "silent": [], "stopped": []}
     assert shown["router"] == {
-        "state": "running", "generation": 4, "latency_p50_ms": 2.0, "latency_p99_ms": 3.0, "backlog": 5,
-    }  # fmt: skip
+        "state": "running",
+        "generation": 4,
+        "latency_p50_ms": 2.0,
+        "latency_p99_ms": 3.0,
+        "backlog": 5,
+        "failing": [],
+    }
     assert shown["warnings"] == []
+
+
+def test_sinks(admin, played):
+    played.states.say(GATEWAY, ROUTER, replace(SINK, failing=(FailingCheck("query", "no pandas", 1),)))
+    shown = admin.get("/overview").json()
+    assert shown["warnings"] == ["Sink sluicemq-sink fails its query check: no pandas."]
+    assert shown["sinks"] == admin.get("/sinks").json()
+    assert shown["sinks"][0]["state"] == "failing"
+    assert admin.delete("/sinks/other").status_code == 404
+    assert admin.delete("/sinks/sluicemq-sink").status_code == 409
+    played.states.clock.now += 60
+    assert admin.delete("/sinks/sluicemq-sink").status_code == 204
+    assert admin.get("/sinks").json() == []
 
 
 def test_nodes(admin: TestClient, played: PlayedParts) -> None:

@@ -20,7 +20,8 @@ from admin.cluster.cluster import ClusterSettings
 from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.session_census import Census
-from tests.admin.cluster.house import GATEWAY, NOW, ROUTER, PlayedParts
+from contracts.state_record import FailingCheck
+from tests.admin.cluster.house import GATEWAY, NOW, ROUTER, SINK, PlayedParts
 
 
 def shown(played: PlayedParts, width: int = 80) -> list[str]:
@@ -65,7 +66,7 @@ def test_what_is_amiss_stands_out() -> None:
     played.states.say(GATEWAY, replace(ROUTER, state="failed", last_failure="it \x1b[2J broke"))
     text = "\n".join(shown(played))
     assert "needs a look" in text
-    assert "! gw3 has been silent for 50 s" in text
+    assert "! Gateway gw3 has not reported for 50 s" in text
     assert "\x1b" not in text
     assert "50 s ago" in text
 
@@ -80,11 +81,12 @@ def run(played: PlayedParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> 
     """Run the command on a played cluster."""
 
     def opened(settings: ClusterSettings) -> object:
-        assert (settings.kafka, settings.topic_prefix) == ("k:1", "tbmq")
+        assert (str(settings.kafka), settings.topic_prefix) == ("127.0.0.1:1", "tbmq")
         return played.cluster
 
     monkeypatch.setattr(cluster_module, "ObservedCluster", opened)
-    done = CliRunner().invoke(app, ["status", "--kafka", "k:1", *options])
+    monkeypatch.setattr("admin.cli.kafka_options.check_access", lambda *_, **__: True)
+    done = CliRunner().invoke(app, ["status", "--kafka", "127.0.0.1:1", *options])
     return done.exit_code, done.stdout
 
 
@@ -92,6 +94,45 @@ def test_once(monkeypatch: pytest.MonkeyPatch) -> None:
     exit_status, text = run(whole(), monkeypatch, "--once")
     assert exit_status == 0
     assert "all is well" in text
+
+
+@pytest.mark.parametrize("state", [GATEWAY, ROUTER, SINK])
+def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monkeypatch, state):
+    played = whole()
+    played.states.say(replace(state, failing=(FailingCheck("work", "stalled", 1),)))
+    exit_status, text = run(played, monkeypatch, "--once")
+    assert exit_status == 1
+    assert "fails its work check: stalled." in text
+    assert "failing" in text
+    played.states.say(state)
+    assert run(played, monkeypatch, "--once")[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "state", "expected"),
+    [
+        ("archive", "starting", 1),
+        ("archive", "failed", 1),
+        ("archive", "stopped", 0),
+        (SINK.name, "stopped", 1),
+    ],
+)
+def test_only_an_optional_sink_may_be_stopped(monkeypatch, name, state, expected):
+    played = whole()
+    played.states.say(replace(SINK, name=name, state=state))
+    exit_status, text = run(played, monkeypatch, "--once")
+    assert exit_status == expected
+    assert f"{name} {state}" in text
+
+
+def test_a_dead_sink_is_a_warning_until_it_is_forgotten(monkeypatch):
+    played = PlayedParts()
+    played.states.say(SINK)
+    played.states.clock.now += 60
+    played.states.say(GATEWAY, ROUTER)
+    assert "Sink sluicemq-sink has not reported for 60 s" in run(played, monkeypatch, "--once")[1]
+    assert run(played, monkeypatch, "--forget-sink", SINK.name)[0] == 0
+    assert run(played, monkeypatch, "--once")[0] == 0
 
 
 def test_json(monkeypatch: pytest.MonkeyPatch) -> None:

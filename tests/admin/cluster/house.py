@@ -15,7 +15,7 @@ from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.state_record import GatewayState, Latency, Rates, RouterSeen, RouterState
+from contracts.state_record import GatewayState, Latency, Rates, RouterSeen, RouterState, SinkState
 
 NOW = 1_700_000_000.0
 GATEWAY = GatewayState(
@@ -24,6 +24,7 @@ GATEWAY = GatewayState(
     router=RouterSeen(4, (7, 9), Latency(1.0, 2.0, 3.0, 4), 0, 5, (95, 100)), counters={"publishes": 5},
 )  # fmt: skip
 ROUTER = RouterState(round(1000 * NOW), 5.0, "b2", 1, "running", generation=4, routed=(90, 90))
+SINK = SinkState("sluicemq-sink", round(1000 * NOW), 5.0, 1, "running")
 
 
 class Clock:

@@ -67,14 +67,16 @@ def test_an_overview_sums_up_those_that_live() -> None:
     assert (found.nodes.living, found.nodes.silent, found.nodes.stopped) == (2, ["gw3"], ["gw4"])
     assert (found.router.state, found.router.generation, found.router.backlog) == ("running", 4, 5)
     assert (found.router.latency_p50_ms, found.router.latency_p99_ms) == (2.0, 3.0)
-    assert found.warnings == ["gw3 has been silent for 100 s: look whether it runs, or take it off the list."]
+    assert found.warnings == [
+        "Gateway gw3 has not reported for 100 s: check that it runs, or remove it from the node list."
+    ]
 
 
 def test_warnings_say_what_is_amiss() -> None:
     played = PlayedParts()
-    assert overview(played.states.view, None).warnings == ["No gateway says that it lives."]
+    assert overview(played.states.view, None).warnings == ["No gateway is running."]
     played.states.say(replace(ROUTER, state="failed", last_failure="it broke"))
-    assert overview(played.states.view, None).warnings[1] == "The router is failed: it broke."
+    assert overview(played.states.view, None).warnings[1] == "The router has failed: it broke."
     played.states.say(replace(ROUTER, quarantine=("tbmq.x",)))
     played.states.clock.now += 60
     played.states.say(
@@ -89,8 +91,8 @@ def test_warnings_say_what_is_amiss() -> None:
     assert found.router.backlog is None
     assert found.warnings == [
         "Kafka does not answer.",
-        "The router has been silent for 60 s: look whether it runs.",
+        "Gateway gw1 keeps its previous authentication providers: it cannot be.",
+        "The router has not reported for 60 s: check that it runs.",
+        "The router skips missing or unavailable topics: tbmq.x.",
         "The router does not answer gw1: messages wait in Kafka.",
-        "The router writes nothing to tbmq.x, which are missing.",
-        "gw1 keeps its authentication providers: it cannot be.",
     ]

@@ -1,0 +1,98 @@
+"""What is wrong with a cluster, by its components' state records; pure.
+
+The one source of the warnings in `sluicemq status`, the API, the console and `sluicemq up`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from admin.cluster.states import LIVING, SILENT, StateView
+from contracts.state_record import SESSION_SINK, FailingCheck
+
+_UNANSWERED = 10
+"""More unanswered probes than this mean that the router has stalled (`edge.gateway.probing`)."""
+_ROUTER = "The router"
+
+
+@dataclass(frozen=True)
+class Problem:
+    """One warning. `component` and `kind` identify it while the numbers in its text change."""
+
+    component: str
+    """As the subject of a sentence."""
+    kind: str
+    text: str
+
+
+def problems(view: StateView) -> list[Problem]:
+    """All current problems; empty if the cluster is healthy."""
+    return [*_of_gateways(view), *_of_router(view), *_of_sinks(view)]
+
+
+def _of_gateways(view: StateView) -> Iterator[Problem]:
+    gateways = view.gateways()
+    for state, seen in gateways:
+        who = f"Gateway {state.node}"
+        if seen.life == SILENT:
+            yield _unresponsive(who, seen.seconds_ago, ", or remove it from the node list")
+        elif seen.life == LIVING:
+            yield from _failing(who, state.failing)
+            if error := state.authentication.error:
+                yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")
+    if not any(seen.life == LIVING for _, seen in gateways):
+        yield Problem("The MQTT service", "no gateway", "No gateway is running.")
+
+
+def _of_router(view: StateView) -> Iterator[Problem]:
+    if (router := view.router()) is not None:
+        state, seen = router
+        if seen.life == SILENT:
+            yield _unresponsive(_ROUTER, seen.seconds_ago)
+        elif state.state in ("failed", "waiting_for_kafka", "restarting", "stopped"):
+            what = "has failed" if state.state == "failed" else f"is {state.state.replace('_', ' ')}"
+            yield _problem(
+                _ROUTER, state.state, f"{what}: {state.last_failure}" if state.last_failure else what
+            )
+        else:
+            yield from _failing(_ROUTER, state.failing)
+        if topics := ", ".join(state.quarantine):
+            yield _problem(_ROUTER, "quarantine", f"skips missing or unavailable topics: {topics}")
+    unanswered = ", ".join(
+        gateway.node
+        for gateway, seen in view.gateways()
+        if seen.life == LIVING and gateway.router.outstanding_probes > _UNANSWERED
+    )
+    if unanswered:
+        yield _problem(_ROUTER, "probes", f"does not answer {unanswered}: messages wait in Kafka")
+
+
+def _of_sinks(view: StateView) -> Iterator[Problem]:
+    for state, seen in view.sinks():
+        who = f"Sink {state.name}"
+        if seen.life == SILENT:
+            yield _unresponsive(
+                who, seen.seconds_ago, f", or run `sluicemq status --forget-sink {state.name}`"
+            )
+        elif state.state == "failed":
+            yield _problem(who, "failed", f"has exited: {'; '.join(one.reason for one in state.failing)}")
+        elif state.failing:
+            yield from _failing(who, state.failing)
+        elif state.state == "starting":  # which is all that a sink in a crash loop may ever report
+            yield _problem(who, "starting", "is starting and does not write yet")
+        elif state.state == "stopped" and state.name == SESSION_SINK:
+            yield _problem(who, "stopped", "is stopped: persistent sessions resume more slowly until it runs")
+
+
+def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:
+    for check in checks:
+        yield _problem(who, check.name, f"fails its {check.name} check: {check.reason}")
+
+
+def _unresponsive(who: str, seconds: float, alternative: str = "") -> Problem:
+    return _problem(who, SILENT, f"has not reported for {seconds:.0f} s: check that it runs{alternative}")
+
+
+def _problem(who: str, kind: str, predicate: str) -> Problem:
+    return Problem(who, kind, f"{who} {predicate.rstrip('.')}.")
