@@ -44,11 +44,12 @@ class Console:
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Console]:
+def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Console]:
     """A console that nobody can log in to yet, over a cluster that is played."""
     folder = tmp_path_factory.mktemp("console")
     url = f"sqlite:///{folder}/identity.db"
     command = [sys.executable, "-c", _SERVE, str(ROOT / "tests"), url, f"sqlite:///{folder}/statistics.db"]
+    command += getattr(request, "param", [])  # failures that the components report
     database = open_database(url)
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:

@@ -22,11 +22,11 @@ from admin.console.mount import mount_console
 from contracts.historical_record import HistoricalRecord
 from contracts.publish_record import PublishRecord
 from contracts.session_event import APPLICATION, NEVER, Subscription
-from contracts.state_record import Latency, Rates
+from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import GATEWAY, ROUTER, PlayedParts
+from tests.admin.cluster.house import GATEWAY, ROUTER, SINK, PlayedParts
 
 SECONDS_BETWEEN = 2.0
 """So often do parts say how they are."""
@@ -74,7 +74,7 @@ def _counted(minutes: int) -> dict[str, int]:
     }  # fmt: skip
 
 
-def keep_saying(parts: PlayedParts, stop: threading.Event) -> None:
+def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[FailingCheck, ...]) -> None:
     """Have the parts say how they are, until it stops."""
     began_ms = round(time.time() * 1000) - 9_000_000
     gateway = replace(
@@ -97,20 +97,22 @@ def keep_saying(parts: PlayedParts, stop: threading.Event) -> None:
         at_ms = round(time.time() * 1000)
         rates = Rates(100.0 + number % 7, 200.0 + number % 5, 0.0)
         parts.states.say(
-            replace(gateway, at_ms=at_ms, messages=rates),
+            replace(gateway, at_ms=at_ms, messages=rates, failing=failing),
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
-            replace(router, at_ms=at_ms),
+            replace(router, at_ms=at_ms, failing=failing),
+            replace(SINK, at_ms=at_ms, failing=failing),
         )
         if stop.wait(SECONDS_BETWEEN):
             return
 
 
-def main(database: str, statistics: str) -> None:
-    """Serve until the process is told to end."""
+def main(database: str, statistics: str, *failures: str) -> None:
+    """Serve until terminated; gw1, the router and the sink report these failures."""
+    failing = tuple(FailingCheck("work", reason, 1) for reason in failures)
     opened = open_database(database)
     parts = played_parts(statistics)
     stop = threading.Event()
-    threading.Thread(target=keep_saying, args=(parts, stop), daemon=True).start()
+    threading.Thread(target=keep_saying, args=(parts, stop, failing), daemon=True).start()
     app = create_app(Services(opened, clients=played_clients().services, cluster=parts.cluster))
     mount_console(app)
     config = uvicorn.Config(app, host="127.0.0.1", port=0, log_level="warning")

@@ -146,3 +146,17 @@ def test_authentication_providers(visit: Visit) -> None:
     expect(visitor.dialog()).to_contain_text("everybody is let in")
     visitor.dialog().get_by_role("button", name="Switch off").click()
     expect(page.get_by_text("No provider is asked: everybody is let in.")).to_be_visible()
+
+
+@pytest.mark.parametrize("console", [["it has stalled"]], indirect=True)
+def test_failing_components(console, visit):
+    visitor = visit(Role.VIEWER)
+    page = visitor.page
+    for component in ("Gateway gw1", "The router", "Sink sluicemq-sink"):
+        expect(page.get_by_text(f"{component} fails its work check: it has stalled.")).to_be_visible()
+    expect(page.get_by_text("Failing", exact=True)).to_be_visible()
+    visitor.go("/nodes")
+    expect(visitor.row("gw1")).to_contain_text("Failing")
+    for place in ("/node?name=gw1", "/router"):
+        visitor.go(place)
+        expect(page.get_by_text("It has stalled")).to_be_visible()
