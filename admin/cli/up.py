@@ -25,6 +25,7 @@ from admin.cli.kafka_options import (
 )
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
 from contracts.archive import ArchiveFormat
 from contracts.kafka_topics import DEFAULT_PREFIX
@@ -179,7 +180,8 @@ def up(
             print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
             if stack.administration:
                 tell_of_console(stack.administration, is_own=database is None)
-            threading.Event().wait()
+            with watching_health(stack.connection, stack.topics.prefix, tell):
+                threading.Event().wait()
     except StopRequested:
         tell("Stopped.")
 

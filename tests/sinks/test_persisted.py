@@ -225,7 +225,7 @@ def test_a_store_of_another_kafka_is_refused(spark: SparkSession, log: Log, sett
     log.messages("c", 10)
     store_all(spark, log, settings)
     other = Log(log.bootstrap, type(log.topics)(f"{log.topics.prefix}-other"), partitions=2)
-    with pytest.raises(StoreAheadError, match="empty it, and it is built anew"):
+    with pytest.raises(StoreAheadError, match="empty it, and it is rebuilt"):
         store_all(spark, other, settings)
 
 

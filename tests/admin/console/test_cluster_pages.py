@@ -149,7 +149,7 @@ def test_authentication_providers(visit: Visit) -> None:
 
 
 @pytest.mark.parametrize("console", [["it has stalled"]], indirect=True)
-def test_failing_components(console, visit):
+def test_failing_components(visit):
     visitor = visit(Role.VIEWER)
     page = visitor.page
     for component in ("Gateway gw1", "The router", "Sink sluicemq-sink"):
