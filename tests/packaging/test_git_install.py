@@ -22,7 +22,8 @@ def installed(tmp_path_factory):
     for step in (["init", "-q"], ["add", "."], ["commit", "-qm", "Snapshot"]):
         subprocess.run([*git, *step], cwd=repository, check=True)
     installation = Installation(root)
-    installation.install(f"sluicemq @ git+{repository.as_uri()}")
+    # pip 23 rejects this form without a host name.
+    installation.install(f"sluicemq @ git+file://localhost{repository}")
     return installation
 
 
