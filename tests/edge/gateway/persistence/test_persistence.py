@@ -255,8 +255,11 @@ class TestPersistence:
         assert len(acked) == 51
 
 
-async def test_a_store_that_is_ahead_of_the_log_is_rejected(log, store):
+@pytest.mark.live
+async def test_a_store_that_is_ahead_of_the_log_is_rejected(log, open_store_here):
+    store = open_store_here()
     log.write(2)
     store.write(log.partition, PartitionBatch(None, Position(3, Repeats().to_json()), {}))
     with pytest.raises(OffsetsRewoundError, match="empty the store"):
         Gateway(log, store)
+    store.close()
