@@ -271,7 +271,11 @@ class Connection(asyncio.Protocol):
             return
         self.resume_reading()
         self._lingers = True
-        transport.write_eof()
+        try:
+            transport.write_eof()
+        except OSError:  # the client has reset the connection
+            transport.abort()
+            return
         if self._timer:
             self._timer.cancel()
         self._timer = self._loop.call_later(_FAREWELL, transport.abort)

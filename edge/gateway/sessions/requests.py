@@ -99,27 +99,29 @@ class Requests:
             self._appender.enqueue(self._topic, value, client_id.encode(), headers, durable)
 
     def _take(self, batch: Batch) -> None:
-        assert self._answered is not None  # noqa: S101 - `start` comes first
         for message in batch.records:
-            topic = message.topic()
-            if topic == self._traces:
-                self._traced(message)
-                continue
             try:
-                if topic == self._disconnects:
-                    self._answered.disconnect_wanted(session_event.decode_disconnect(message.value()))
-                    continue
-                answer = session_event.decode_answer(message.value())
+                self._dispatch(message)
             except RecordError as error:
                 self._counters.poison_records += 1
                 log.warning("record %s of %s is skipped: %s", message.offset(), message.topic(), error)
-                continue
-            if isinstance(answer, Granted):
-                self._answered.granted(answer)
-            elif isinstance(answer, Refused):
-                self._answered.refused(answer)
-            else:
-                self._answered.change_wanted(answer)
+            except Exception:
+                # A grant also handles the packets sent after CONNECT; one client must not end the reader (I10).
+                log.exception("Handling record %s of %s failed", message.offset(), message.topic())
+
+    def _dispatch(self, message: Message) -> None:
+        assert self._answered is not None  # noqa: S101 - `start` comes first
+        topic = message.topic()
+        if topic == self._traces:
+            self._traced(message)
+        elif topic == self._disconnects:
+            self._answered.disconnect_wanted(session_event.decode_disconnect(message.value()))
+        elif isinstance(answer := session_event.decode_answer(message.value()), Granted):
+            self._answered.granted(answer)
+        elif isinstance(answer, Refused):
+            self._answered.refused(answer)
+        else:
+            self._answered.change_wanted(answer)
 
 
 def _unheard(error: KafkaError | None, _: Message) -> None:

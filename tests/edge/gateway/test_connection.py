@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import Mock
 
+from edge.gateway.connection import Connection, Outbox
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.listeners.doorman import make_slow, open_door, unsent, within
 
@@ -50,3 +53,13 @@ async def test_keep_alive_holds_for_who_is_slow_and_says_nothing() -> None:
         make_slow(doorman.inside[0])
         assert (await within(doorman.ends.get())).reason_code == 0x8D
         writer.transport.abort()
+
+
+async def test_closing_a_connection_that_was_reset_does_not_raise():
+    """An exception would keep the outbox from flushing the other connections."""
+    transport = Mock(**{"is_closing.return_value": False, "write_eof.side_effect": OSError("not connected")})
+    connection = Connection(Mock(), ServerLimits(), Outbox(), 65_536)
+    connection.connection_made(transport)
+    connection.disconnect(ReasonCode.SERVER_SHUTTING_DOWN)
+    connection.flush()
+    transport.abort.assert_called_once()
