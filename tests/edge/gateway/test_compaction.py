@@ -49,3 +49,9 @@ def test_exclusive_claims_keep_their_history():
     keys = [b"a\0t", b"a\0$exclusive/t", b"b\0$exclusive/t", b"a\0t", b"a\0$exclusive/t", None]
     records = [Message(key=key, offset=offset) for offset, key in enumerate(keys)]
     assert [record.offset() for record in compact_subscriptions([records])] == [1, 2, 3, 4, 5]
+
+
+def test_malformed_retained_records_hide_no_valid_one():
+    ids = [[("id", b"0:1")], None, [], [("id", None)], [("id", b"7")]]
+    records = [Message(key=b"t", offset=offset, headers=headers) for offset, headers in enumerate(ids)]
+    assert [record.offset() for record in compact_retained([records])] == [0, 4]
