@@ -1,0 +1,137 @@
+"""What a `GroupWorker` needs from the component that it runs, and what it provides."""
+
+from __future__ import annotations
+
+import logging
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Generic, Protocol, TypeVar
+
+from confluent_kafka import Message, Producer, TopicPartition
+
+from kafkaio.connection import Kafka
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.transactions import Transaction, transaction
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, kw_only=True)
+class GroupSpec:
+    """One membership of a consumer group."""
+
+    name: str
+    """For threads, logs and health checks."""
+    kafka: Kafka
+    group: str
+    topic: str
+    client_id: str
+    session_timeout_ms: int
+    transactional_id: Callable[[int], str]
+    """By partition. Partitions with the same id share a producer."""
+    transaction_timeout_ms: int = 10_000
+    commits_offsets: bool = True
+    """Whether every transaction carries the group's offsets; otherwise only the transactional id fences."""
+    retriable: tuple[type[Exception], ...] = ()
+    """The role's expected failures besides Kafka's; they are logged without a traceback."""
+
+
+class PartitionState(Protocol):
+    """What a role keeps in memory for one partition."""
+
+    @property
+    def next_offset(self) -> int:
+        """The first record that has not been processed."""
+
+
+State = TypeVar("State", bound=PartitionState)
+
+
+@dataclass(frozen=True)
+class Takeover:
+    """A partition to load. Its previous owner can no longer commit."""
+
+    partition: int
+    committed: TopicPartition
+    """The group's offset, negative if there is none, and its metadata."""
+    offsets: Offsets
+    """Its end offsets include open transactions."""
+    reader: RangeReader
+
+    def latest(self, topic: str) -> list[Message]:
+        """The last record of each key in the same-numbered partition of a compacted topic."""
+        return self.reader.latest(topic, self.partition, 0, self.offsets.end(topic, self.partition))
+
+    def resume_offset(self, saved: int, *, may_replay: bool) -> int:
+        """Where to continue in the group's topic, given the offset that was saved.
+
+        If the partition ends before that, it was truncated or recreated. A role that drops duplicates (`may_replay`)
+        then reads it from the start; any other continues at its end.
+        """
+        topic, number = self.committed.topic, self.partition
+        start, end = self.offsets.starts(topic, [number])[number], self.offsets.end(topic, number)
+        if saved <= end:
+            return max(saved, start)
+        resume = start if may_replay else end
+        log.error(
+            "%s partition %d went back from offset %d to %d; resuming at %d",
+            topic,
+            number,
+            saved,
+            end,
+            resume,
+        )
+        return resume
+
+
+class GroupBatch(Generic[State]):
+    """The loaded partitions and their new records, both by partition number."""
+
+    def __init__(
+        self,
+        states: Mapping[int, State],
+        records: Mapping[int, Sequence[Message]],
+        producers: Mapping[int, Producer],
+        group: object,
+    ) -> None:
+        self.states, self.records = states, records
+        self.changed = set(records)
+        """The partitions to reload if the batch fails. A role adds any other whose state it changes."""
+        self.progressed_at = time.monotonic()
+        self._producers, self._group = producers, group
+
+    @contextmanager
+    def transaction(self, writer: int, offsets: Sequence[TopicPartition] = ()) -> Iterator[Transaction]:
+        """A transaction that also commits `offsets`, under the transactional id of partition `writer`.
+
+        It may cover other partitions too: a transaction costs about the same whatever it contains.
+        """
+        self.changed.update([writer], (offset.partition for offset in offsets))
+        with transaction(self._producers[writer]) as opened:
+            yield opened
+            if offsets:
+                opened.send_offsets(offsets, self._group)
+        self.progressed_at = time.monotonic()
+
+
+class Role(ABC, Generic[State]):
+    """The work of a group member. After a failure, state is reloaded from Kafka and never repaired."""
+
+    @abstractmethod
+    def load(self, takeover: Takeover) -> State:
+        """Read a partition's state. Runs concurrently with other loads and with `process`."""
+
+    @abstractmethod
+    def process(self, batch: GroupBatch[State]) -> None:
+        """Handle records and timers. Called after every poll, one call at a time; it may block."""
+
+    @abstractmethod
+    def idle_seconds(self, states: Collection[State]) -> float:
+        """How long the next poll may wait for a record. Must not block."""
+
+    def rebalanced(self, *, is_lost: bool) -> None:
+        """The group changed; `is_lost` if this member's session expired. Must not block."""

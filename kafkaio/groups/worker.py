@@ -1,0 +1,189 @@
+"""The consumer-group loop. Its thread only polls: loads and batches run on others, so neither costs the membership.
+
+Members are static (KIP-345). A dead coordinator is replaced only after the members' sessions have timed out, so they
+rejoin with new member ids. The instance id lets the new coordinator hand each its partitions back at once, instead of
+waiting for the old ids to expire and then rebalancing.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+import uuid
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import closing, suppress
+from typing import Generic
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from kafkaio.batches import offset_of, poll_batch
+from kafkaio.clients import group_settings, new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.assignment import Assignment
+from kafkaio.groups.role import GroupBatch, GroupSpec, Role, State
+from kafkaio.groups.stalls import Stalls
+from telemetry.health import Failure
+
+log = logging.getLogger(__name__)
+
+BATCH = 1_000
+"""The most records in a batch."""
+_TICK = 0.02  # seconds that a poll may wait while the loop also waits for another thread
+_SLOW = 1.0  # seconds after which polling continues alongside a batch
+_STUCK = 60.0  # seconds without a commit after which polling stops, so that other members take over
+_HANDOVER = 10.0  # seconds that a revocation waits for the running batch; below max.poll.interval.ms
+_LEAVE = 4.0  # seconds to leave the group; a new group's first rebalance takes 3 s by default
+_MEMBERSHIP, _BATCH = "membership", "batch"
+_SETTINGS = {
+    "coordinator.query.interval.ms": 1_000,  # a frozen coordinator sends no error that would prompt a query
+    "fetch.queue.backoff.ms": 10,
+}
+
+
+class GroupWorker(Generic[State]):
+    """Runs a role as a member of a consumer group, and rejoins after any failure."""
+
+    def __init__(self, spec: GroupSpec, role: Role[State], after: GroupWorker[State] | None = None) -> None:
+        """Args: `after` is a worker with the same transactional ids, which has to end before this one joins."""
+        self.stopping = threading.Event()
+        """Set it to stop without waiting."""
+        self._spec, self._role, self._after = spec, role, after
+        self._stalls = Stalls(spec.name, spec.retriable)
+        self._thread = threading.Thread(target=self._run, name=spec.name, daemon=True)
+
+    def start(self) -> None:
+        """Join the group."""
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Finish the current batch and leave the group, so that others take over at once. Blocks."""
+        self.stopping.set()
+        if self._thread.is_alive():
+            self._thread.join()
+
+    def failure(self) -> Failure | None:
+        """Why the role is stalled, if it is; a `telemetry.health.Check`."""
+        return None if self.stopping.is_set() else self._stalls.failure()
+
+    def _run(self) -> None:
+        spec = self._spec
+        if self._after is not None:
+            self._after.stop()
+            self._after = None
+        settings = group_settings(spec.group, spec.client_id, spec.session_timeout_ms) | _SETTINGS
+        while not self.stopping.wait(self._stalls.backoff(_MEMBERSHIP)):
+            settings["group.instance.id"] = uuid.uuid4().hex
+            try:
+                with closing(new_consumer(spec.kafka, settings, logged=True)) as consumer:
+                    _Member(spec, self._role, consumer, self._stalls).run(self.stopping)
+            except Exception as error:
+                self._stalls.failed([_MEMBERSHIP], f"left the group {spec.group}", error)
+                self._role.rebalanced(is_lost=True)
+
+
+class _Member(Generic[State]):
+    """The life of one consumer."""
+
+    def __init__(self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls) -> None:
+        self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
+        self._assignment = Assignment(spec, role, consumer, stalls)
+        self._processor = ThreadPoolExecutor(1, f"{spec.name} batch")
+        self._processing: Future[None] | None = None
+        self._has_joined = False
+
+    def run(self, stopping: threading.Event) -> None:
+        self._await_assignment()
+        self._consumer.subscribe(
+            [self._spec.topic], on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost
+        )
+        try:
+            while not stopping.is_set():
+                self._step()
+        finally:
+            self._processor.shutdown()
+            self._assignment.close()
+            with suppress(KafkaException):
+                self._leave()
+
+    def _step(self) -> None:
+        assignment = self._assignment
+        assignment.advance()
+        assignment.resume()
+        is_idle = self._has_joined and assignment.is_settled
+        records = self._poll(self._role.idle_seconds(assignment.states.values()) if is_idle else _TICK)
+        batch = assignment.batch(records)
+        processing = self._processing = self._processor.submit(self._process, batch)
+        if wait([processing], _SLOW).not_done:
+            self._poll_during(processing, batch)
+        if (error := processing.exception()) is None:
+            self._stalls.processed()
+            return
+        # A partition that was revoked meanwhile has no state, or a newer one.
+        current = assignment.states
+        failed = [n for n in batch.changed or batch.states if current.get(n) is batch.states[n]]
+        self._stalls.failed(failed, "a batch failed", error)
+        assignment.reload(failed)
+
+    def _process(self, batch: GroupBatch[State]) -> None:
+        for number, records in batch.records.items():
+            if min(map(offset_of, records)) < batch.states[number].next_offset:
+                raise KafkaNotReadyError(f"The offsets of {self._spec.topic} partition {number} went back")
+        self._role.process(batch)
+
+    def _poll_during(self, processing: Future[None], batch: GroupBatch[State]) -> None:
+        """Serve rebalances until a slow batch ends. If it loses a partition, Kafka rejects its transaction."""
+        self._assignment.pause()
+        try:
+            while wait([processing], _TICK).not_done:
+                idle = time.monotonic() - batch.progressed_at
+                if idle < _SLOW:
+                    self._stalls.end(_BATCH)
+                else:
+                    self._stalls.begin(_BATCH, "a batch makes no progress; check Kafka and the session store")
+                if idle < _STUCK:
+                    self._poll(0)
+                    self._assignment.advance()
+        finally:
+            self._stalls.end(_BATCH)
+
+    def _poll(self, seconds: float) -> list[Message]:
+        polled = poll_batch(self._consumer, BATCH, seconds)
+        if polled is None:
+            return []
+        for error in polled.errors:
+            if error.code() == KafkaError._MAX_POLL_EXCEEDED:
+                # It may have missed half of a rebalance, which rejoining as the same instance would not repeat.
+                raise KafkaException(error)
+            log.warning("%s: %s", self._spec.name, error.str())
+        return polled.records
+
+    def _leave(self) -> None:
+        """A static member leaves on `unsubscribe` but not on `close`, and only once it has a member id."""
+        consumer, deadline = self._consumer, time.monotonic() + _LEAVE
+        while not self._has_joined and time.monotonic() < deadline:
+            self._poll(_TICK)
+        consumer.unsubscribe()
+        while consumer.memberid() and time.monotonic() < deadline:
+            self._poll(_TICK)
+
+    def _await_assignment(self) -> None:
+        self._stalls.begin(_MEMBERSHIP, f"cannot join the group {self._spec.group} on {self._spec.topic}")
+
+    def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        consumer.incremental_assign(partitions)
+        self._assignment.add(one.partition for one in partitions)
+        self._has_joined = True
+        self._stalls.end(_MEMBERSHIP)
+        self._role.rebalanced(is_lost=False)
+
+    def _revoked(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        if self._processing is not None:
+            wait([self._processing], _HANDOVER)  # nothing fences what a batch writes outside its transaction
+        self._assignment.remove(one.partition for one in partitions)
+        self._await_assignment()
+
+    def _lost(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self._assignment.remove(one.partition for one in partitions)
+        self._await_assignment()
+        self._role.rebalanced(is_lost=True)

@@ -1,0 +1,133 @@
+"""Kafka transactions as context managers. Every call is bounded in time."""
+
+from __future__ import annotations
+
+import logging
+import queue
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+
+from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+
+from kafkaio.clients import new_transactional_producer
+from kafkaio.connection import Kafka
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking
+
+log = logging.getLogger(__name__)
+
+_WRITE = 10.0  # seconds for the steps that wait for records to be replicated
+_REQUEST = 5.0  # seconds for the steps that only involve a coordinator
+_ABORT = 2.0  # seconds; if this is too short, the next producer with the same id completes the abort
+
+
+class Transaction:
+    """An open transaction."""
+
+    def __init__(self, producer: Producer) -> None:
+        self._producer = producer
+
+    def produce(
+        self,
+        topic: str,
+        value: bytes | None,
+        key: bytes,
+        headers: RecordHeaders = (),
+        partition: int = -1,
+        on_delivery: OnDelivery | None = None,
+    ) -> None:
+        """Add a record. An oversize record is logged and dropped, because it would fail every retry (I10)."""
+        try:
+            produce_blocking(
+                self._producer,
+                topic,
+                value,
+                key,
+                headers=headers,
+                partition=partition,
+                on_delivery=on_delivery,
+                timeout=_WRITE,
+            )
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.MSG_SIZE_TOO_LARGE:
+                raise
+            log.warning("Dropped a record for %s: it is too large for Kafka", topic)
+
+    def flush(self) -> None:
+        """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout."""
+        if left := self._producer.flush(_WRITE):
+            raise KafkaNotReadyError(f"Kafka did not acknowledge {left} records within {_WRITE:.0f} s")
+
+    def send_offsets(self, offsets: Sequence[TopicPartition], group: object) -> None:
+        """Add a group's offsets, given its `consumer_group_metadata()`. Kafka rejects an outdated member (KIP-447).
+
+        librdkafka ignores this call's timeout if the coordinator restarts at the wrong moment (librdkafka#5456,
+        librdkafka#5511). So it runs in a thread, which is then abandoned together with the producer.
+        """
+        outcome: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
+
+        def send() -> None:
+            try:
+                self._producer.send_offsets_to_transaction(list(offsets), group, _REQUEST)
+                outcome.put(None)
+            except Exception as error:
+                outcome.put(error)
+
+        threading.Thread(target=send, name="send-offsets", daemon=True).start()
+        try:
+            error = outcome.get(timeout=_REQUEST)
+        except queue.Empty:
+            raise KafkaNotReadyError("The group coordinator did not accept the offsets in time") from None
+        if error is not None:
+            raise error
+
+
+@contextmanager
+def transaction(producer: Producer) -> Iterator[Transaction]:
+    """Commit when the block ends; abort if it raises.
+
+    Raises:
+        KafkaException, KafkaNotReadyError: The outcome is unknown. Discard the producer and reload from Kafka.
+    """
+    producer.begin_transaction()
+    try:
+        yield Transaction(producer)
+        producer.commit_transaction(_WRITE)
+    except BaseException:
+        try:
+            producer.abort_transaction(_ABORT)  # while it is open, it holds back read_committed consumers
+        except KafkaException:
+            with suppress(KafkaException):
+                producer.purge(blocking=False)
+                producer.poll(0)
+        raise
+
+
+def fencing_producer(
+    kafka: Kafka, transactional_id: str, *, timeout_ms: int = 10_000, spare_ids: int = 0
+) -> Producer:
+    """A producer ready for transactions. Earlier ones with its id are fenced and their open transaction is aborted.
+
+    Args:
+        kafka: The cluster.
+        transactional_id: The id.
+        timeout_ms: After this, Kafka aborts a transaction that a dead producer left open.
+        spare_ids: How many ids `<id>.spare<n>` to fall back on. A transaction that touched an offline partition blocks
+            its id until that partition is back (I11). Only safe if every transaction is also fenced by group offsets.
+
+    Raises:
+        KafkaException: Kafka did not answer, or all the ids are blocked.
+    """
+    name, spare = transactional_id, 0
+    while True:
+        producer = new_transactional_producer(kafka, name, {"transaction.timeout.ms": timeout_ms})
+        try:
+            producer.init_transactions(_REQUEST)
+            return producer
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.CONCURRENT_TRANSACTIONS or spare == spare_ids:
+                raise
+        log.warning("The last transaction of %s cannot complete; continuing with a spare id", name)
+        spare += 1
+        name = f"{transactional_id}.spare{spare}"

@@ -1,0 +1,140 @@
+"""The group loop on a real broker, with a role that collects records."""
+
+import asyncio
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from contracts.kafka_topics import KafkaTopic
+from kafkaio import TopicPartition
+from kafkaio.clients import new_producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups import members, stalls
+from kafkaio.groups.members import GroupDescriber
+from kafkaio.groups.role import GroupSpec, Role
+from kafkaio.groups.worker import GroupWorker
+from kafkaio.topics import create_topics
+from tests.live.peers import eventually
+from tests.new_topics import await_leaders
+
+pytestmark = pytest.mark.live
+
+
+class Collector(Role):
+    def __init__(self, kafka, topic, before_load=lambda _: None, before_commit=lambda: None):
+        self.values, self.loads, self.rebalances = [], [], 0
+        self.topic, self.before_load, self.before_commit = topic, before_load, before_commit
+        spec = GroupSpec(
+            name="Collector",
+            kafka=kafka,
+            group=topic,
+            topic=topic,
+            client_id="collector",
+            session_timeout_ms=120_000,
+            transactional_id=lambda number: f"{topic}-{number}",
+        )
+        self.worker = GroupWorker(spec, self)
+
+    def load(self, takeover):
+        self.before_load(takeover.partition)
+        self.loads.append(takeover.partition)
+        return SimpleNamespace(next_offset=max(takeover.committed.offset, 0))
+
+    def process(self, batch):
+        for number, records in batch.records.items():
+            end = batch.states[number].next_offset = records[-1].offset() + 1
+            with batch.transaction(number, [TopicPartition(self.topic, number, end)]):
+                self.before_commit()
+            self.values += [record.value() for record in records]
+
+    def idle_seconds(self, _states):
+        return 0.05
+
+    def rebalanced(self, **_):
+        self.rebalances += 1
+
+
+class Group:
+    def __init__(self, kafka, topic):
+        self.kafka, self.topic, self.collectors = kafka, topic, []
+        self.release = threading.Event()
+        self._producer = new_producer(kafka)
+
+    def create(self, partitions):
+        topics = [KafkaTopic(self.topic, partitions, {})]
+        create_topics(self.kafka, topics, replication=1)
+        await_leaders(self.kafka, topics)
+
+    def join(self, **hooks):
+        self.collectors.append(collector := Collector(self.kafka, self.topic, **hooks))
+        collector.worker.start()
+        return collector
+
+    def write(self, value, partition=0):
+        self._producer.produce(self.topic, value, partition=partition)
+        assert self._producer.flush(60) == 0
+
+
+@pytest.fixture
+def group(kafka, unique):
+    made = Group(kafka.bootstrap, unique("worker"))
+    yield made
+    made.release.set()
+    for collector in made.collectors:
+        collector.worker.stop()
+
+
+async def test_a_slow_load_holds_back_only_its_partition(group):
+    group.create(2)
+    collector = group.join(before_load=lambda number: number == 1 or group.release.wait())
+    group.write(b"slow", 0)
+    group.write(b"fast", 1)
+    await eventually(lambda: collector.values == [b"fast"], "the loaded partition")
+    group.release.set()
+    await eventually(lambda: collector.values == [b"fast", b"slow"], "both partitions")
+
+
+async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group, monkeypatch):
+    monkeypatch.setattr(stalls, "STALLED_SECONDS", 0.0)
+    monkeypatch.setattr(stalls, "_PROBATION", 0.0)
+    monkeypatch.setattr(stalls, "_STALLED_BACKOFF", 0.0)
+    group.create(1)
+    first = group.join(before_commit=group.release.wait)
+    await eventually(lambda: first.loads and first.worker.failure() is None, "a healthy worker")
+    group.write(b"1")
+    await eventually(lambda: "no progress" in str(first.worker.failure()), "the stall")
+    group.write(b"2")
+    before = first.rebalances
+    group.join()
+    await eventually(lambda: first.rebalances > before, "a rebalance during the batch")
+    group.release.set()
+    await eventually(lambda: first.values == [b"1", b"2"], "each record once")
+    await eventually(lambda: first.worker.failure() is None, "the recovery")
+
+
+async def test_a_failed_batch_reloads_only_its_partition(group):
+    failures = [KafkaNotReadyError("expected"), ValueError("a bug")]
+
+    def fail():
+        if failures:
+            raise failures.pop()
+
+    group.create(2)
+    collector = group.join(before_commit=fail)
+    group.write(b"1")
+    await eventually(lambda: collector.values == [b"1"] and 1 in collector.loads, "the record")
+    assert sorted(collector.loads) == [0, 0, 0, 1]
+
+
+async def test_stopped_members_leave_without_waiting_for_the_session_timeout(group, monkeypatch):
+    monkeypatch.setattr(members, "_DESCRIBE", 60.0)
+    group.create(1)
+    collectors = [group.join(), group.join()]
+    await eventually(lambda: all(one.rebalances for one in collectors), "both members")
+    describer = GroupDescriber(group.kafka, group.topic)
+    await eventually(describer.describe, "a description")
+    monkeypatch.delattr(members, "new_admin")  # the describer keeps its client
+    assert describer.describe().client_ids == {"collector"}
+    await asyncio.gather(*(asyncio.to_thread(one.worker.stop) for one in collectors))
+    await eventually(lambda: not describer.describe().client_ids, "an empty group")

@@ -1,0 +1,49 @@
+"""Which destination topics count as unavailable (I11)."""
+
+from contextlib import closing
+from unittest.mock import Mock
+
+import pytest
+from confluent_kafka import KafkaError
+
+from contracts.kafka_topics import KafkaTopic
+from kafkaio import destinations as module
+from kafkaio.destinations import Destinations
+from kafkaio.errors import KafkaNotReadyError
+from tests.kafkaio.mock_cluster import MockCluster
+
+GOOD, BAD = TOPICS = [KafkaTopic(name, 1, {}) for name in ("good", "bad")]
+
+
+@pytest.fixture
+def brokers(monkeypatch):
+    for name, seconds in {"_FRESH": 0.0, "_ELECTION": 0.0, "_LOOKUP": 60.0}.items():
+        monkeypatch.setattr(module, name, seconds)
+    with closing(MockCluster()) as cluster:
+        for topic in TOPICS:
+            cluster.create(topic.name)
+        yield cluster
+
+
+def test_a_topic_is_unavailable_while_it_has_no_leader(brokers):
+    destinations = Destinations(brokers.bootstrap)
+    brokers.elect("bad", -1)
+    assert destinations.unavailable(TOPICS) == {"bad"}
+    brokers.elect("bad", 2)
+    assert destinations.unavailable(TOPICS) == set()
+
+
+@pytest.mark.parametrize(("failure", "expected"), [(None, set()), (KafkaNotReadyError("denied"), {"bad"})])
+def test_a_deleted_topic_is_recreated_if_possible(brokers, monkeypatch, failure, expected):
+    create = Mock(side_effect=failure)
+    monkeypatch.setattr(module, "create_topics", create)
+    brokers.fail_topic("bad", KafkaError.UNKNOWN_TOPIC_OR_PART)
+    assert Destinations(brokers.bootstrap).unavailable(TOPICS) == expected
+    assert [call.args[1] for call in create.call_args_list] == [[BAD]]
+
+
+def test_an_outage_of_kafka_is_blamed_on_no_topic(brokers, monkeypatch):
+    monkeypatch.setattr(module, "_LOOKUP", 0.05)
+    for broker in (1, 2, 3):
+        brokers.kill(broker)
+    assert Destinations(brokers.bootstrap).unavailable(TOPICS) == set()

@@ -1,0 +1,85 @@
+"""Transactions on a fake producer: commit, abort, and a bound on every wait."""
+
+import threading
+from unittest.mock import Mock
+
+import pytest
+from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+
+from kafkaio import transactions
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.transactions import fencing_producer, transaction
+
+
+@pytest.fixture
+def producer():
+    return Mock(Producer)
+
+
+def calls(producer):
+    return [name.split("_")[0] for name, _, _ in producer.method_calls]
+
+
+def error(code):
+    return KafkaException(KafkaError(code))
+
+
+def test_a_block_that_ends_commits(producer):
+    offsets = [TopicPartition("in", 0, 5)]
+    with transaction(producer) as opened:
+        opened.produce("out", b"value", b"key")
+        opened.send_offsets(offsets, "group")
+    assert calls(producer) == ["begin", "produce", "send", "commit"]
+    assert producer.send_offsets_to_transaction.call_args.args[:2] == (offsets, "group")
+
+
+def test_rejected_offsets_abort(producer):
+    producer.send_offsets_to_transaction.side_effect = error(KafkaError.ILLEGAL_GENERATION)
+    with pytest.raises(KafkaException, match="ILLEGAL_GENERATION"), transaction(producer) as opened:
+        opened.send_offsets([], None)
+    assert calls(producer) == ["begin", "send", "abort"]
+
+
+def test_a_call_that_never_returns_is_abandoned_and_its_records_are_purged(producer, monkeypatch):
+    monkeypatch.setattr(transactions, "_REQUEST", 0.01)
+    release = threading.Event()
+    producer.send_offsets_to_transaction.side_effect = lambda *_: release.wait(60)
+    producer.abort_transaction.side_effect = error(KafkaError._CONFLICT)
+    with pytest.raises(KafkaNotReadyError, match="offsets"), transaction(producer) as opened:
+        opened.send_offsets([], None)
+    release.set()
+    assert "purge" in calls(producer)
+    assert "commit" not in calls(producer)
+
+
+def test_a_full_queue_is_waited_for_and_an_oversize_record_is_dropped(producer):
+    producer.produce.side_effect = [BufferError, None, error(KafkaError.MSG_SIZE_TOO_LARGE)]
+    with transaction(producer) as opened:
+        opened.produce("out", b"", b"waits")
+        opened.produce("out", b"", b"oversize")
+    assert calls(producer) == ["begin", "produce", "poll", "produce", "produce", "commit"]
+
+
+def test_a_queue_that_stays_full_aborts(producer, monkeypatch):
+    monkeypatch.setattr(transactions, "_WRITE", 0.0)
+    producer.produce.side_effect = BufferError
+    with pytest.raises(KafkaNotReadyError, match="stays full"), transaction(producer) as opened:
+        opened.produce("out", b"", b"")
+    assert calls(producer)[-1] == "abort"
+
+
+@pytest.mark.parametrize(
+    ("code", "spare_ids", "tried"),
+    [
+        (KafkaError.CONCURRENT_TRANSACTIONS, 2, ["id", "id.spare1", "id.spare2"]),
+        (KafkaError.CONCURRENT_TRANSACTIONS, 0, ["id"]),
+        (KafkaError._TIMED_OUT, 2, ["id"]),
+    ],
+)
+def test_only_a_blocked_id_falls_back_on_a_spare(producer, monkeypatch, code, spare_ids, tried):
+    producer.init_transactions.side_effect = error(code)
+    new_producer = Mock(return_value=producer)
+    monkeypatch.setattr(transactions, "new_transactional_producer", new_producer)
+    with pytest.raises(KafkaException):
+        fencing_producer("unused", "id", spare_ids=spare_ids)
+    assert [call.args[1] for call in new_producer.call_args_list] == tried
