@@ -58,7 +58,7 @@ class Counters:
     shared_parked: int = 0
     """Of its groups', parked until a member is back."""
     shared_dropped: int = 0
-    """Of its groups', dropped since there was no member."""
+    """Of its groups', dropped for lack of a member that can be reached."""
     shared_returned: int = 0
     """Messages for a member of a share group that was gone from here, given back to the group."""
     application_shared_deliveries: int = 0

@@ -10,7 +10,7 @@ from contracts import retained_record
 from contracts.publish_record import MAX_ROUTES_BYTES
 from edge.gateway.fresh_routes import FreshRoutes
 from edge.gateway.shares.view import ShareView
-from edge.gateway.state_reading import StaleStateError
+from kafkaio.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
 
@@ -49,7 +49,7 @@ class FreshHeaders:
 
         Raises:
             KafkaException: Kafka does not answer.
-            StaleStateError: The gateway's view of the log is not to be had.
+            KafkaNotReadyError: The gateway's view of the log is not to be had.
         """
         if not messages:
             return []
@@ -61,7 +61,7 @@ class FreshHeaders:
         try:
             headers, self.subscriptions_read = answer.result(_STEP)
         except TimeoutError:
-            raise StaleStateError("the event loop does not answer") from None
+            raise KafkaNotReadyError("the event loop does not answer") from None
         return headers
 
     def close(self) -> None:

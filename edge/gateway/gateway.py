@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
+from contextlib import closing
 from typing import TYPE_CHECKING, Protocol
 
 from contracts.state_record import Authentication
@@ -13,14 +15,19 @@ from edge.gateway.config import GatewayConfig
 from edge.gateway.connection import Connection, Outbox
 from edge.gateway.counters import Counters
 from edge.gateway.fanout import Fanout
+from edge.gateway.kafka_setup import essential_topics
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.lost_offsets import check_offsets
+from edge.gateway.metrics.checks import KafkaCheck
+from edge.gateway.metrics.component_health import ComponentHealth
 from edge.gateway.metrics.signs import Signs
 from edge.gateway.node_life import NodeLife
 from edge.gateway.reception import Reception
 from edge.gateway.retained.retention import Retention
 from edge.gateway.self_report import SelfReport
 from edge.gateway.session_delivery import SessionDelivery
+from edge.gateway.sessions.membership import group_of
+from edge.gateway.sessions.node_id import await_sole_use
 from edge.gateway.sessions.requests import Requests
 from edge.gateway.shares.view import ShareView
 from edge.gateway.subscription_log import SubscriptionTail
@@ -29,9 +36,11 @@ from edge.gateway.tracing.tracing import Tracing
 from edge.gateway.way_in import Views, WayIn
 from kafkaio.clients import START_TIMEOUT
 from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.members import GroupDescriber
 from kafkaio.offsets import from_end
 from kafkaio.reader import LogReader
 from kafkaio.topics import partition_count
+from telemetry.health import Asked
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
@@ -44,10 +53,11 @@ _FAREWELL = 5.0  # seconds for what clients leave behind to reach Kafka, and the
 class Gateway:
     """One node. Make it, and `start` it, inside its event loop."""
 
-    def __init__(self, config: GatewayConfig) -> None:
-        """Connect the parts.
+    def __init__(self, config: GatewayConfig, on_fatal: Callable[[Exception], None] | None = None) -> None:
+        """Connect the components. `on_fatal` is called if the Kafka producer fails for good.
 
         Raises:
+            KafkaAccessError: The login to Kafka failed, or an ACL is missing.
             KafkaNotReadyError: Kafka does not answer, or lacks a topic.
             StoreUrlError, StoreUnavailableError: There is no such store, or it does not answer.
             CertificateFilesError: A listener with TLS has no certificate that it could use.
@@ -59,8 +69,8 @@ class Gateway:
         self.limits = config.mqtt_limits
         self.listeners = Listeners(config, self._connection, self.counters)
         self._access = self._make_access()
-        life = NodeLife(config, self.counters)
-        self._local, self._appender = life.local, life.appender
+        life = NodeLife(config, self.counters, on_fatal)
+        self._me, self._local, self._appender = life.me, life.local, life.appender
         self._make_logs(life)
         views = self._views(life)
         self._way_in = WayIn(life, self._tail, views, self._retention, self._requests)
@@ -75,9 +85,10 @@ class Gateway:
         self._reception = Reception(
             life, self._way_in, self._delivery, self._part, self._tracing, self._access
         )
+        self.health = self._make_health(life)
         self._report = SelfReport(
-            life, self._way_in, self._connection(), lambda: self._part.owner.living,
-            lambda: self.listeners.addresses, self._authentication,
+            life, self._way_in, self._connection(), lambda: self._part.owner.liveness.living,
+            lambda: self.listeners.addresses, self._authentication, self.health,
         )  # fmt: skip
         self._reception.system = self._report.system
         self._make_way_out(life)
@@ -115,6 +126,18 @@ class Gateway:
             counters, lambda: self._tail.positions,
         )  # fmt: skip
 
+    def _make_health(self, life: NodeLife) -> ComponentHealth:
+        topics = essential_topics(life.topics, life.node)
+        return ComponentHealth(
+            {
+                "kafka": Asked(KafkaCheck(life.kafka, topics, lambda: life.appender.stalled_for)),
+                "sessions": self._part.owner.worker.failure,
+                "shares": self.dispatcher.worker.failure,
+                "delayed": self.delayed.timekeeper.worker.failure,
+                "application_shares": self._delivery.application_shares.failure,
+            }
+        )
+
     def _views(self, life: NodeLife) -> Views:
         return lambda is_stopping: ShareView(
             life.kafka, life.topics.subscriptions, life.tables, self._tail, life.groups, is_stopping
@@ -144,11 +167,13 @@ class Gateway:
 
         Raises:
             KafkaNotReadyError: Kafka does not let it join.
+            DuplicateNodeError: A running gateway has the same node id.
             DatabaseUnavailableError: The database of identity does not answer.
             OSError: An address can't be listened on; it stands in `filename`.
         """
-        config, owner = self.config, self._part.owner
+        config = self.config
         await self._caught_up()
+        await self._await_sole_use()  # before writing anything in this node's name
         self._retention.tail.put_right()
         buried = asyncio.Event()
         self._delivery.subscribing.bury(self._tail.leftovers(), buried.set)
@@ -157,19 +182,29 @@ class Gateway:
         if self._delivery.persistence:
             self._delivery.persistence.start()
         self._requests.start(self.sessions)
-        owner.start()
-        if not await asyncio.to_thread(owner.joined.wait, START_TIMEOUT):
-            raise KafkaNotReadyError(
-                f"Kafka at {config.connection} did not take this gateway into the group of owners"
-            )
-        self.dispatcher.start()
-        self.delayed.start()
+        await self._join_groups()
+        await self._await_sole_use()  # another may have started at the same time
         if self._access is not None:
             await self._access.start()
         announce("LISTENING", {"node": config.node} | await self.listeners.open())
         self._way_in.probing.start()
         self._report.start()
         return self.listeners.tcp
+
+    async def _await_sole_use(self) -> None:
+        config = self.config
+        with closing(GroupDescriber(config.connection, group_of(config.topic_prefix))) as describer:
+            await await_sole_use(describer, self._me, config.session_timeout)
+
+    async def _join_groups(self) -> None:
+        owner = self._part.owner
+        for role in (owner, self.dispatcher, self.delayed):
+            role.start()
+        if not await asyncio.to_thread(owner.liveness.joined.wait, START_TIMEOUT):
+            raise KafkaNotReadyError(
+                f"Cannot join the consumer group {group_of(self.config.topic_prefix)} at {self.config.connection}. "
+                "Check that all brokers are reachable, and that they allow SLUICEMQ_SESSION_TIMEOUT_SEC."
+            )
 
     async def _caught_up(self) -> None:
         """Read the logs that a gateway has to know, as far as they reach now."""

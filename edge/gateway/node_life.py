@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import Callable
 
 from contracts.kafka_topics import parse_topic_properties
 from edge.gateway.config import GatewayConfig
@@ -10,18 +11,22 @@ from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.exclusive.claims import ExclusiveClaims
 from edge.gateway.fresh_routes import FreshRoutes
+from edge.gateway.kafka_setup import prepare_kafka
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.sessions.membership import member_name
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.source_marks import SourceMarks
 from kafkaio.appender import Appender
-from kafkaio.topics import create_topics, partition_count
+from kafkaio.destinations import Destinations
+from kafkaio.topics import partition_count
 
 
 class NodeLife:
     """What several parts are made of."""
 
-    def __init__(self, config: GatewayConfig, counters: Counters) -> None:
+    def __init__(
+        self, config: GatewayConfig, counters: Counters, on_fatal: Callable[[Exception], None] | None = None
+    ) -> None:
         """Create the node's own Kafka topics, and ask Kafka for what else it has.
 
         Raises:
@@ -29,7 +34,7 @@ class NodeLife:
         """
         self.config, self.counters = config, counters
         self.node, self.kafka, self.topics = config.node, config.connection, config.topics
-        create_topics(self.kafka, self.topics.of_node(self.node))
+        prepare_kafka(self.kafka, self.topics, self.node)
         self.sources = partition_count(self.kafka, self.topics.publishes)
         """Partitions of `tbmq.msg.all`."""
         self.tables = partition_count(self.kafka, self.topics.subscriptions)
@@ -40,7 +45,8 @@ class NodeLife:
         """How its consumer groups call it."""
         self.session_timeout_ms = round(config.session_timeout * 1_000)
         self.application_properties = parse_topic_properties(config.application_topic_properties)
-        self.appender = Appender(self.kafka)
+        self.appender = Appender(self.kafka, on_fatal)
+        self.destinations = Destinations(self.kafka)
         self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
         self.fresh = FreshRoutes()
         self.marks = SourceMarks()

@@ -14,10 +14,10 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.shared_record import RecordHeaders
 from edge.gateway.fresh_headers import Header
-from edge.gateway.shares.writing import append_record
-from edge.gateway.state_reading import StaleStateError
-from kafkaio import KafkaError, Message, Producer
+from kafkaio import KafkaError, Message
+from kafkaio.errors import KafkaNotReadyError
 from kafkaio.records import position_of
+from kafkaio.transactions import Transaction
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,20 +37,21 @@ class Publication:
 
 
 def publish(
-    producer: Producer, topics: KafkaTopics, publications: Sequence[Publication],
-    subscriptions_read: Header, timeout: float,
-) -> None:  # fmt: skip
+    transaction: Transaction,
+    topics: KafkaTopics,
+    publications: Sequence[Publication],
+    subscriptions_read: Header,
+) -> None:
     """Write them within an open transaction.
 
     Args:
-        producer: Whose transaction it is.
+        transaction: Where to write.
         topics: The names of the Kafka topics.
         publications: What is to be published, in order.
         subscriptions_read: How far this gateway has read the subscription log (contracts.retained_record).
-        timeout: Seconds for Kafka to tell where they stand.
 
     Raises:
-        KafkaException, StaleStateError: Roll the transaction back.
+        KafkaException, KafkaNotReadyError: Roll the transaction back.
     """
     places: dict[int, tuple[int, int]] = {}
 
@@ -62,29 +63,32 @@ def publish(
     for number, one in enumerate(publications):
         headers = [*one.headers, *([one.routes] if one.routes else [])]
         note = partial(durable, number) if one.is_retained else None
-        append_record(producer, topics.publishes, one.topic, one.value, headers, on_delivery=note)
+        transaction.produce(topics.publishes, one.value, one.topic, headers, on_delivery=note)
     if not retained:
         return
-    producer.flush(timeout)
+    transaction.flush()
     for number in retained:
         if number not in places:
-            raise StaleStateError("Kafka does not tell where a publish stands that is to be retained")
+            raise KafkaNotReadyError("Kafka did not acknowledge a publish that is to be retained")
         one = publications[number]
-        retain(producer, topics, one, subscriptions_read, places[number])
+        retain(transaction, topics, one, subscriptions_read, places[number])
 
 
 def retain(
-    producer: Producer, topics: KafkaTopics, published: Publication, subscriptions_read: Header,
+    transaction: Transaction,
+    topics: KafkaTopics,
+    published: Publication,
+    subscriptions_read: Header,
     place: tuple[int, int],
-) -> None:  # fmt: skip
+) -> None:
     """Write the retained record of what is published, within an open transaction.
 
     Args:
-        producer: Whose transaction it is.
+        transaction: Where to write.
         topics: The names of the Kafka topics.
         published: What was; an empty value deletes.
         subscriptions_read: As `publish` has it.
         place: Partition and offset in `tbmq.msg.all`.
     """
     headers = [*published.headers, subscriptions_read, retained_record.id_header(*place)]
-    append_record(producer, topics.retained, published.topic, published.value or None, headers)
+    transaction.produce(topics.retained, published.value or None, published.topic, headers)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contracts.publish_record import connection_headers
 from contracts.state_record import Authentication
 from edge.gateway.connection import Connection
+from edge.gateway.metrics.component_health import ComponentHealth
 from edge.gateway.node_life import NodeLife
 from edge.gateway.system_topics.history import History
 from edge.gateway.system_topics.node_state import NodeParts, NodeState, seen
@@ -21,9 +22,15 @@ class SelfReport:
     """What is published goes in as from a client without a socket."""
 
     def __init__(
-        self, life: NodeLife, way_in: WayIn, own: Connection, nodes: Callable[[], frozenset[str] | None],
-        addresses: Callable[[], dict[str, str]], authentication: Callable[[], Authentication],
-    ) -> None:  # fmt: skip
+        self,
+        life: NodeLife,
+        way_in: WayIn,
+        own: Connection,
+        nodes: Callable[[], frozenset[str] | None],
+        addresses: Callable[[], dict[str, str]],
+        authentication: Callable[[], Authentication],
+        health: ComponentHealth,
+    ) -> None:
         """Prepare.
 
         Args:
@@ -33,6 +40,7 @@ class SelfReport:
             nodes: Tells the gateways that live; None while nobody knows.
             addresses: Tells where it listens.
             authentication: Tells how clients are authenticated.
+            health: Reports failing components.
 
         Raises:
             KafkaNotReadyError: Kafka lacks a topic.
@@ -40,23 +48,43 @@ class SelfReport:
         config, topics, local = life.config, life.topics, life.local
         own.headers = connection_headers("", life.node, ProtocolVersion.V5)
         self.system = SystemTopics(
-            life.node, config.sys_interval, config.sys_client_events, life.counters,
-            lambda packet: way_in.ingress.submit(own, packet), nodes, lambda: len(local),
-        )  # fmt: skip
+            life.node,
+            config.sys_interval,
+            config.sys_client_events,
+            life.counters,
+            lambda packet: way_in.ingress.submit(own, packet),
+            nodes,
+            lambda: len(local),
+        )
         if config.historical_interval:
             partition_count(life.kafka, topics.historical)  # or it is told that the topic is missing
         self.history = History(
-            topics.historical, life.node, config.historical_interval, life.counters, life.appender,
-            lambda: self.system.connections, lambda: len(local), lambda: seen(way_in.router_view),
-        )  # fmt: skip
+            topics.historical,
+            life.node,
+            config.historical_interval,
+            life.counters,
+            life.appender,
+            lambda: self.system.connections,
+            lambda: len(local),
+            lambda: seen(way_in.router_view),
+        )
         if config.state_interval:
             partition_count(life.kafka, topics.states)  # as above
         state = NodeState(
             NodeParts(
-                life.node, life.me[1], config.state_interval, life.counters, lambda: self.system.connections,
-                lambda: len(local), addresses, way_in.router_view, authentication, config.strategies,
+                life.node,
+                life.me[1],
+                config.state_interval,
+                life.counters,
+                lambda: self.system.connections,
+                lambda: len(local),
+                addresses,
+                way_in.router_view,
+                authentication,
+                config.strategies,
+                health.failing,
             )
-        )  # fmt: skip
+        )
         self.state = SteadyRecords(topics.states, config.state_interval, life.appender, state.record)
 
     def start(self) -> None:

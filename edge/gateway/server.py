@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
+import os
 import signal
+import threading
+from typing import NoReturn
 
 import uvloop
 
@@ -18,13 +21,26 @@ log = logging.getLogger(__name__)
 
 
 def run(config: GatewayConfig) -> None:
-    """Run a gateway until SIGTERM or SIGINT.
+    """Run a gateway until SIGTERM or SIGINT. A dead thread or producer ends the process with status 1.
 
     Raises:
         GatewayError: It can't start; the message says what to change.
         OSError: The address can't be listened on.
     """
-    uvloop.run(serve(config))
+    previous, threading.excepthook = threading.excepthook, lambda died: _crash(died.exc_value)
+    try:
+        uvloop.run(serve(config))
+    finally:
+        threading.excepthook = previous
+
+
+def _crash(error: BaseException | None) -> NoReturn:
+    """Exit at once, for the supervisor to restart the gateway (I16).
+
+    An orderly stop would wait for the component that has failed. The cluster recovers as it does after `kill -9`.
+    """
+    log.critical("The gateway exits after a fatal error; restart it: %s", error, exc_info=error)
+    os._exit(1)
 
 
 async def serve(config: GatewayConfig) -> None:
@@ -35,9 +51,13 @@ async def serve(config: GatewayConfig) -> None:
         loop.add_signal_handler(number, stopping.set)
     observed = Observed(config)
     observed.open()
-    gateway = Gateway(config)
+    gateway = Gateway(config, on_fatal=_crash)
     observed.watch(gateway)
-    await gateway.start()
+    try:
+        await gateway.start()
+    except Exception:
+        await gateway.stop()  # leaves the consumer groups
+        raise
     observed.started()
     reload_on_hangup(gateway.listeners)
     # What start-up made lives as long as the process, so collections need not look at it again. Publishes make several

@@ -37,7 +37,7 @@ class SessionDelivery:
         self.application_shares = ApplicationShares(
             EntitySetting(
                 kafka, topics, life.node, life.member, life.session_timeout_ms,
-                life.application_properties, life.counters, config.strategies,
+                life.application_properties, life.counters, config.strategies, life.destinations,
             )
         )  # fmt: skip
         self.subscribing = Subscribing(

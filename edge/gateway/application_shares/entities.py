@@ -16,11 +16,13 @@ from contracts.application_shares import consumer_group, share_target
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import ShareFilter, parse_share
 from edge.gateway.application_shares.turns import Refused
-from edge.gateway.transactional_offsets import send_offsets
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
-from kafkaio.clients import new_consumer, new_transactional_producer
-from kafkaio.offsets import end_offsets
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.members import committed_offsets
+from kafkaio.offsets import Offsets
+from kafkaio.transactions import fencing_producer, transaction
 
 log = logging.getLogger(__name__)
 
@@ -49,8 +51,8 @@ class Entities:
             assert share is not None  # noqa: S101 - whoever asks knows that it is one
             try:
                 is_there = self._begin(share)
-            except KafkaException as error:
-                log.warning("%s cannot be subscribed now: %s", group, error.args[0].str())
+            except (KafkaException, KafkaNotReadyError) as error:
+                log.warning("%s cannot be subscribed now: %s", group, error)
                 refused[group] = ReasonCode.UNSPECIFIED_ERROR
                 continue
             if is_there:
@@ -84,7 +86,7 @@ class Entities:
                     return True
                 try:
                     self._commit_ends(consumer, topic, partitions, group)
-                except KafkaException:
+                except (KafkaException, KafkaNotReadyError):
                     if attempt == _ATTEMPTS:
                         raise
             return True
@@ -92,21 +94,14 @@ class Entities:
             consumer.close()
 
     def _commit_ends(self, consumer: Consumer, topic: str, partitions: int, group: str) -> None:
-        producer = new_transactional_producer(self._kafka, f"{group}@begin")
-        producer.init_transactions(_ANSWER)  # whoever began earlier has committed by now, or never will
-        if _has_begun(consumer, topic, partitions):
+        producer = fencing_producer(self._kafka, f"{group}@begin")
+        if _has_begun(consumer, topic, partitions):  # an earlier attempt has committed by now, or never will
             return
-        ends = end_offsets(consumer, topic, partitions, _ANSWER)
-        begins = [TopicPartition(topic, partition, end) for partition, end in ends.items()]
-        producer.begin_transaction()
-        send_offsets(producer, begins, consumer.consumer_group_metadata(), _ANSWER)
-        producer.commit_transaction(_ANSWER)
+        with Offsets(self._kafka, timeout=_ANSWER) as offsets:
+            begins = [TopicPartition(topic, *end) for end in offsets.ends(topic, partitions).items()]
+        with transaction(producer) as opened:
+            opened.send_offsets(begins, consumer.consumer_group_metadata())
 
 
 def _has_begun(consumer: Consumer, topic: str, partitions: int) -> bool:
-    places = [TopicPartition(topic, partition) for partition in range(partitions)]
-    found = consumer.committed(places, timeout=_ANSWER)
-    for place in found:
-        if place.error is not None:
-            raise KafkaException(place.error)
-    return any(place.offset >= 0 for place in found)
+    return any(one.offset >= 0 for one in committed_offsets(consumer, topic, range(partitions)))

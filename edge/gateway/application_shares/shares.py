@@ -10,6 +10,7 @@ from edge.gateway.application_shares.dispatcher import EntityDispatcher, EntityS
 from edge.gateway.application_shares.entities import Entities
 from edge.gateway.application_shares.members import Member, Members
 from edge.gateway.application_shares.turns import Turns
+from telemetry.health import Failure
 
 
 class ApplicationShares:
@@ -47,7 +48,12 @@ class ApplicationShares:
         members.remove(client_id, lambda: self._tell(settled))
         if not members:
             del self._members[group]
-            self._dispatchers[group].stop()
+            self._dispatchers[group].worker.stopping.set()
+
+    def failure(self) -> Failure | None:
+        """Why a dispatcher is stalled, if any is. Any thread may call it."""
+        failures = (dispatcher.worker.failure() for dispatcher in self._dispatchers.copy().values())
+        return next(filter(None, failures), None)
 
     def _tell(self, settled: Callable[[], None]) -> None:
         self._loop.call_soon_threadsafe(settled)
@@ -55,6 +61,6 @@ class ApplicationShares:
     def stop(self) -> None:
         """End all dispatchers; it blocks."""
         for dispatcher in self._dispatchers.values():
-            dispatcher.stop()
+            dispatcher.worker.stopping.set()
         for dispatcher in self._dispatchers.values():
-            dispatcher.join()
+            dispatcher.worker.stop()

@@ -34,16 +34,16 @@ class DelayedMessages:
         self._reader = None if self.quota is None else quota_reader(kafka, topic, partitions, self.quota)
         self.delaying = Delaying(topic, partitions, setting.counters, self.quota)
         """Where publishes go that are to wait."""
-        self._timekeeper = Timekeeper(setting, headers)
+        self.timekeeper = Timekeeper(setting, headers)
 
     def start(self) -> None:
         """Begin to count and to publish."""
         if self._reader:
             self._reader.start()
-        self._timekeeper.start()
+        self.timekeeper.start()
 
     def stop(self) -> None:
         """Publish no more: others take over at once. It blocks."""
-        self._timekeeper.stop()
+        self.timekeeper.stop()
         if self._reader:
             self._reader.stop()

@@ -6,10 +6,11 @@ Whoever asks waits in a thread of the HTTP server, never in the event loop.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from kafkaio import AdminClient, Kafka, KafkaException
 from kafkaio.clients import new_admin
+from kafkaio.destinations import topic_error
 from kafkaio.log_lag import LogLag
 from stores import StoreError, open_store
 from stores.port import Store
@@ -27,11 +28,11 @@ _SECONDS_TO_ANSWER = 4.0
 
 
 class KafkaCheck:
-    """Whether Kafka takes and tells: no append waits too long, and a question about the topic is answered now."""
+    """Whether appends are acknowledged, and no reader is stalled by a topic that is missing or has no leader."""
 
-    def __init__(self, kafka: Kafka, topic: str, stalled_for: Callable[[], float]) -> None:
-        """Args: `stalled_for` tells for how many seconds appends have waited in vain."""
-        self._kafka, self._topic = kafka, topic
+    def __init__(self, kafka: Kafka, topics: Sequence[str], stalled_for: Callable[[], float]) -> None:
+        """Args: `stalled_for` returns for how many seconds no pending append has been acknowledged."""
+        self._kafka, self._topics = kafka, topics
         self._stalled_for = stalled_for
         self._admin: AdminClient | None = None
 
@@ -40,13 +41,15 @@ class KafkaCheck:
         if (seconds := self._stalled_for()) > STALLED_SECONDS:
             reason = "Kafka acknowledges nothing: publishes wait, and are not acknowledged to their clients"
             return Failure(reason, time.time() - seconds)
-        if self._admin is None:  # only who is asked needs it
+        if self._admin is None:
             self._admin = new_admin(self._kafka)
         try:
-            found = self._admin.list_topics(self._topic, timeout=_SECONDS_TO_ANSWER).topics[self._topic]
+            for topic in self._topics:
+                if (problem := topic_error(self._admin, topic, _SECONDS_TO_ANSWER)) is not None:
+                    return Failure(f"Kafka topic {topic} is unavailable: {problem.str()}")
         except KafkaException as error:
             return Failure(f"Kafka does not answer: {error.args[0].str()}")
-        return None if found.error is None else Failure(f"Kafka has no {self._topic}: {found.error.str()}")
+        return None
 
 
 class RouterCheck:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from prometheus_client import CollectorRegistry, Histogram
 
 from edge.gateway.announcements import announce
-from edge.gateway.metrics.checks import KafkaCheck, LoopCheck, RouterCheck, StartCheck, StoreCheck
+from edge.gateway.metrics.checks import LoopCheck, RouterCheck, StartCheck, StoreCheck
 from edge.gateway.metrics.counted import PREFIX
 from edge.gateway.metrics.readings import GatewayCollector
 from telemetry.addresses import http_url
@@ -62,8 +62,8 @@ class Observed:
         signs.probing.on_latency = probes.observe
         self.registry.register(GatewayCollector(loop, gateway.counters, signs.readings))
         self.live.add("event_loop", LoopCheck(lambda: signs.pulse.still_for))
-        kafka = KafkaCheck(config.connection, config.topics.publishes, lambda: signs.appender.stalled_for)
-        self.ready.add("kafka", Asked(kafka))
+        for name, check in gateway.health.checks.items():
+            self.ready.add(name, check)
         self.ready.add(
             "router", RouterCheck(lambda: signs.probing.waiting_for, lambda: signs.probing.has_answer)
         )

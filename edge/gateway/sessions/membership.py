@@ -1,79 +1,80 @@
-"""Which gateways live, as the consumer group of the owners tells: each is a member of it, under `<node>:<boot>`.
+"""Decides which gateways are lost, from the members of the owners' consumer group. Pure.
 
-A gateway is lost when Kafka has dropped it from the group (it missed its heartbeats for the session timeout) and it has
-not come back within the grace; at once when its node has come back under another boot.
+Each gateway is a member under the client id `<node>:<boot>`. A missing member is evidence only while Kafka is healthy:
+when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
 """
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Collection
 
 from contracts.kafka_topics import DEFAULT_PREFIX
 from edge.gateway.sessions.ownership import Process
-from kafkaio import Kafka, KafkaException
-from kafkaio.clients import new_admin
+from kafkaio.groups.members import GroupMembers
 
-log = logging.getLogger(__name__)
-
-GRACE = 1.0  # seconds; a member that lost touch for no fault of its own, as when Kafka moved the group, is back by then
-_ANSWER = 5.0  # seconds for Kafka to tell the members
+GRACE = 1.0
+"""Seconds between Kafka dropping a gateway and its loss."""
+RECOVERY = 20.0
+"""Seconds after the last sign of Kafka trouble in which nobody is lost: three request timeouts and a join."""
 
 
 class Absences:
-    """Decides who is lost from what the group looked like, over time. Pure."""
+    """Follows the group over time. Times are seconds on a monotonic clock."""
 
     def __init__(self, me: Process, grace: float = GRACE) -> None:
         self._me = me
         self._grace = grace
         self._since: dict[Process, float] = {}
+        self._coordinator: int | None = None
+        self._trusted_at = 0.0
 
     @property
     def is_anybody_absent(self) -> bool:
-        """Whether a verdict is open, so that it is worth to look again soon."""
+        """Whether a decision is pending."""
         return bool(self._since)
 
-    def judge(self, members: Collection[Process], holders: Collection[Process], now: float) -> set[Process]:
+    def disturbed(self, now: float) -> None:
+        """This gateway has had trouble with Kafka, so the others may have, too."""
+        self._trusted_at = now + RECOVERY
+
+    def judge(self, group: GroupMembers | None, holders: Collection[Process], now: float) -> set[Process]:
         """The holders that are lost.
 
         Args:
-            members: Who is in the group. A picture without ourselves is no evidence: the group is being set up anew.
-            holders: Whose loss would matter.
-            now: Seconds, on any clock that only goes on.
+            group: None if Kafka did not describe it.
+            holders: The gateways that held sessions before the group was described.
+            now: When it was described.
         """
-        if self._me not in members:
+        members = processes_of(group)
+        has_joined = self._coordinator is not None
+        if group is None or self._me not in members:
+            if group is None or has_joined:
+                self.disturbed(now)
             self._since.clear()
             return set()
-        absent = {process for process in holders if process not in members}
-        self._since = {process: self._since.get(process, now) for process in absent}
-        returned = {node for node, _ in members}
-        return {p for p in absent if p[0] in returned or now - self._since[p] >= self._grace}
+        if has_joined and group.coordinator != self._coordinator:
+            self.disturbed(now)
+        self._coordinator = group.coordinator
+        self._since = {one: self._since.get(one, now) for one in holders if one not in members}
+        restarted = {node for node, _ in members}
+        return {
+            process
+            for process, since in self._since.items()
+            if process[0] in restarted or now >= max(since + self._grace, self._trusted_at)
+        }
 
 
 def group_of(prefix: str) -> str:
-    """The name of the owners' consumer group, one for each cluster that a Kafka serves."""
+    """The owners' consumer group for a topic prefix."""
     return "sluicemq-sessions" if prefix == DEFAULT_PREFIX else f"sluicemq-sessions-{prefix}"
 
 
 def member_name(process: Process) -> str:
-    """The Kafka client id under which a gateway is a member."""
+    """A gateway's Kafka client id in its consumer groups."""
     return ":".join(process)
 
 
-def members_of(kafka: Kafka, group: str) -> set[Process]:
-    """Who is in the group now; nobody when Kafka does not tell."""
-    # describe_consumer_groups would be the newer way, but librdkafka ends the process when the connection to the
-    # group's coordinator breaks while it asks (its issue 4605). A client of its own for each question, since one that
-    # has seen Kafka restart goes on believing what it knew before.
-    admin = new_admin(kafka)
-    try:
-        groups = admin.list_groups(group, timeout=_ANSWER)
-    except KafkaException as error:
-        log.debug("the members of %s are not to be had: %s", group, error.args[0].str())
-        return set()
-    members = [member for described in groups for member in described.members]
-    found = set()
-    for member in members:
-        node, _, boot = str(member.client_id).partition(":")
-        found.add((node, boot))
-    return found
+def processes_of(group: GroupMembers | None) -> set[Process]:
+    """The gateways in a group."""
+    names = (name.partition(":") for name in (group.client_ids if group else ()))
+    return {(node, boot) for node, _, boot in names}

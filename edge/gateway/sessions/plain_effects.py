@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import threading
 from collections.abc import Iterable
 
 from contracts import subscription_record
@@ -21,10 +20,12 @@ from edge.gateway.sessions.effects import Clear, Effect, Subscribe, Unsubscribe
 from edge.gateway.shares.memberships import record_of
 from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.clients import new_producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.producing import produce_blocking
 
 log = logging.getLogger(__name__)
 
-_DURABLE = 10.0  # seconds; after that the batch is done anew
+_DURABLE = 10.0  # seconds; after that the batch is retried
 
 
 class PlainEffects:
@@ -33,12 +34,11 @@ class PlainEffects:
     def __init__(self, kafka: Kafka, topics: KafkaTopics, subscription_partitions: int) -> None:
         self._kafka, self._topics = kafka, topics
         self._partitions = subscription_partitions
-        self._lock = threading.Lock()
         self._producer: Producer | None = None
 
     def prepare(self) -> None:
         """Connect, and learn where the topics' partitions are, so that the first session's end waits for none of it."""
-        with self._lock, contextlib.suppress(KafkaException):  # else the first write does it
+        with contextlib.suppress(KafkaException):  # else the first write does it
             producer = new_producer(self._kafka)
             for topic in (self._topics.subscriptions, self._topics.persisted):
                 producer.list_topics(topic, timeout=_DURABLE)
@@ -48,19 +48,21 @@ class PlainEffects:
         """Write those of the effects that are plain, and wait until they are durable.
 
         Raises:
-            BufferError: Kafka did not take them in time.
+            KafkaException, KafkaNotReadyError: Kafka did not acknowledge them in time.
         """
         wanted = [effect for effect in effects if isinstance(effect, Unsubscribe | Subscribe | Clear)]
         if not wanted:
             return
-        with self._lock:
+        try:
             if self._producer is None:
                 self._producer = new_producer(self._kafka)
             for effect in wanted:
                 self._produce(self._producer, effect)
             if self._producer.flush(_DURABLE):
-                self.close()  # or they would be written at some later time, when they may be wrong
-                raise BufferError("Kafka does not take the ends of sessions")
+                raise KafkaNotReadyError("Kafka did not acknowledge the records that end sessions")
+        except (KafkaException, KafkaNotReadyError):
+            self.close()  # otherwise they could be written later, when they may be wrong
+            raise
 
     def close(self) -> None:
         """Let go; what is not durable belongs to no transaction that was committed."""
@@ -71,10 +73,8 @@ class PlainEffects:
     def _produce(self, producer: Producer, effect: Unsubscribe | Subscribe | Clear) -> None:
         if isinstance(effect, Clear):
             # contracts.persisted_record: an event, not a message; all below its offset is void.
-            headers: list[tuple[str, str | bytes | None]] = [("event", b"cleared")]
-            producer.produce(
-                self._topics.persisted, b"", effect.client_id.encode(), on_delivery=_told, headers=headers
-            )
+            topic, key, headers = self._topics.persisted, effect.client_id.encode(), [("event", b"cleared")]
+            produce_blocking(producer, topic, b"", key, headers=headers, on_delivery=_log_rejection)
             return
         value = None
         if isinstance(effect, Subscribe):
@@ -87,14 +87,11 @@ class PlainEffects:
             filter = effect.filter
         key = subscription_record.encode_key(effect.client_id, filter)
         partition = subscription_partition(filter, self._partitions)
-        while True:
-            try:
-                producer.produce(self._topics.subscriptions, value, key, partition, _told)
-                return
-            except BufferError:
-                producer.poll(0.1)
+        produce_blocking(
+            producer, self._topics.subscriptions, value, key, partition=partition, on_delivery=_log_rejection
+        )
 
 
-def _told(error: KafkaError | None, _: Message) -> None:
+def _log_rejection(error: KafkaError | None, _: Message) -> None:
     if error is not None:  # Kafka will never take it, so another try would not help
         log.warning("the end of a session was not written: %s", error)

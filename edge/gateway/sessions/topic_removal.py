@@ -15,6 +15,7 @@ from contracts.kafka_topics import KafkaTopics
 from edge.gateway.sessions.effects import Effect, RemoveTopic
 from kafkaio import Kafka, KafkaError, KafkaException
 from kafkaio.clients import new_admin
+from kafkaio.errors import KafkaNotReadyError
 
 log = logging.getLogger(__name__)
 
@@ -45,7 +46,7 @@ class TopicRemoval:
             decided_at: When that was begun, as `time.monotonic` has it.
 
         Raises:
-            BufferError: It was decided too long ago.
+            KafkaNotReadyError: It was decided too long ago.
             KafkaException: Kafka does not answer.
         """
         names = [
@@ -58,7 +59,7 @@ class TopicRemoval:
         admin = new_admin(self._kafka)
         admin.list_topics(names[0], timeout=_ANSWER)  # now it is connected, and what follows is quick
         if time.monotonic() - decided_at > _FRESH:
-            raise BufferError("what was to be removed was decided too long ago")
+            raise KafkaNotReadyError("The decision to delete application topics is too old to act on")
         for name, removed in admin.delete_topics(names, request_timeout=_ANSWER).items():
             try:
                 removed.result()

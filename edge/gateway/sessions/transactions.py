@@ -1,13 +1,9 @@
-"""Transactions: what an owner has decided on its partitions in one round, and how far it has read them, all or nothing.
-
-One for the round, whatever the number of partitions: a transaction costs Kafka much the same, whatever is in it.
-"""
+"""Writes the effects of an owner's batch, together with its offsets, in one transaction."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
 
 from contracts import (
     command_answer,
@@ -17,11 +13,11 @@ from contracts import (
     session_event,
     session_record,
 )
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
 from contracts.persisted_record import EventKind
 from contracts.persisted_record import Message as PersistedMessage
-from contracts.shared_record import RecordHeaders
 from edge.gateway.fresh_headers import FreshHeaders
+from edge.gateway.node_topics import node_topic
 from edge.gateway.sessions.answers import parts_of
 from edge.gateway.sessions.effects import (
     Answer,
@@ -37,162 +33,135 @@ from edge.gateway.sessions.partition import OwnedPartition
 from edge.gateway.sessions.plain_effects import PlainEffects
 from edge.gateway.sessions.topic_removal import TopicRemoval
 from edge.gateway.sessions.will_publications import WillPublications
-from edge.gateway.transactional_offsets import send_offsets
-from kafkaio import Kafka, Producer, TopicPartition
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.topics import create_topics
+from kafkaio import Kafka, KafkaError, KafkaException, Producer, TopicPartition
+from kafkaio.clients import new_producer
+from kafkaio.destinations import Destinations
+from kafkaio.groups.role import GroupBatch
+from kafkaio.topics import partition_count
+from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
 
-_STEP = 10.0  # seconds for one step of a transaction; without an answer, all of it is begun anew
-
 Decided = list[tuple[OwnedPartition, list[Effect]]]
-"""Partitions and what follows for them."""
+"""Partitions and their effects."""
 Returned = Callable[[Release], Sequence[PersistedMessage]]
+_Response = tuple[KafkaTopic, bytes, bytes]
+"""Topic, key and value of a record for a gateway or an administrator."""
 
 
 class Transactions:
-    """Carries decisions into Kafka."""
+    """Turns effects into records."""
 
     def __init__(
-        self, kafka: Kafka, topics: KafkaTopics, plain: PlainEffects, returned: Returned | None = None,
+        self,
+        kafka: Kafka,
+        topics: KafkaTopics,
+        destinations: Destinations,
+        returned: Returned | None = None,
         fresh_headers: FreshHeaders | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Prepare to write.
 
         Args:
-            kafka: Bootstrap servers.
+            kafka: The cluster.
             topics: The names of the Kafka topics.
-            plain: Writes what belongs into no transaction.
-            returned: Finds what a released session gives back to its share groups; None: nothing.
-            fresh_headers: As `WillPublications` has it.
+            destinations: Knows which response topics are unavailable.
+            returned: Finds the messages that an ended session returns to its share groups; None without a store.
+            fresh_headers: Finds the in-band routes of wills.
 
         Raises:
-            KafkaNotReadyError: Kafka does not answer, or has no publishes.
+            KafkaNotReadyError: Kafka is unreachable, or a topic is missing.
         """
+        self._kafka, self._topics, self._destinations = kafka, topics, destinations
         self._wills = WillPublications(kafka, topics, fresh_headers)
-        self._kafka, self._topics = kafka, topics
-        self._plain = plain
+        self._plain = PlainEffects(kafka, topics, partition_count(kafka, topics.subscriptions))
+        self._plain.prepare()
         self._removal = TopicRemoval(kafka, topics)
         self._returned: Returned = returned or (lambda _: [])
-        self._known_nodes: set[str] = set()
-        self._may_reply = False
+        self._deferred: Producer | None = None
 
-    def commit(self, producer: Producer, decided: Decided, group: Any, decided_at: float) -> None:
-        """Write what was decided, under the transactional id of a partition that is owned.
-
-        Args:
-            producer: The writer under that id.
-            decided: What was.
-            group: The consumer group's metadata.
-            decided_at: When that was begun, as `time.monotonic` has it.
+    def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> None:
+        """Write the effects that were decided at `decided_at` (by `time.monotonic`).
 
         Raises:
-            KafkaException, BufferError, KafkaNotReadyError: Whether it was written is not known; load what it concerned
-                again.
+            KafkaException, KafkaNotReadyError, StoreUnavailableError: The outcome is unknown; reload the partitions.
         """
-        try:
-            self._removal.remove((effect for _, effects in decided for effect in effects), decided_at)
-            self._plain.write(effect for _, effects in decided for effect in effects)
-            for _, effects in decided:
-                self._expect_nodes(effects)
-            # After the tombstones: no dispatcher chooses these members any more (shares/dispatcher.py).
-            releases = [
-                (effect, self._returned(effect))
-                for _, effects in decided
-                for effect in effects
-                if isinstance(effect, Release)
-            ]
-            wills = [
-                effect for _, effects in decided for effect in effects if isinstance(effect, PublishWill)
-            ]
-            prepared = self._wills.prepare(wills) if wills else None
-            producer.begin_transaction()
+        effects = [effect for _, some in decided for effect in some]
+        self._removal.remove(effects, decided_at)
+        self._plain.write(effects)
+        responses = [response for effect in effects for response in self._responses(effect)]
+        unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
+        # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
+        releases = [(effect, self._returned(effect)) for effect in effects if isinstance(effect, Release)]
+        wills = [effect for effect in effects if isinstance(effect, PublishWill)]
+        prepared = self._wills.prepare(wills) if wills else None
+        with batch.transaction(min(batch.states), [self._offset(one) for one, _ in decided]) as transaction:
             for release, messages in releases:
-                self._release(producer, release, messages)
-            for owned, effects in decided:
-                for effect in effects:
-                    self._produce(producer, owned.number, effect)
-            if prepared is not None:  # last: while this is open, what others publish behind it is held back
-                self._wills.write(producer, prepared, _STEP)
-            read = [
-                TopicPartition(
-                    self._topics.session_requests,
-                    owned.number,
-                    owned.next_offset,
-                    session_census.encode(owned.ownership.census),
-                )
-                for owned, _ in decided
-            ]
-            send_offsets(producer, read, group, _STEP)
-            producer.commit_transaction(_STEP)
-        except Exception:
-            self._known_nodes.clear()
-            self._may_reply = False
-            raise
+                self._release(transaction, release, messages)
+            for owned, some in decided:
+                for effect in some:
+                    self._store(transaction, owned.number, effect)
+            for topic, key, value in responses:
+                if topic.name not in unavailable:
+                    transaction.produce(topic.name, value, key, partition=0)
+            if prepared is not None:  # last: from here until the commit, later publishes are held back
+                self._wills.write(transaction, prepared)
+        for topic, key, value in responses:
+            if topic.name in unavailable:
+                self._defer(topic.name, key, value)
 
-    def _release(self, producer: Producer, release: Release, messages: Sequence[PersistedMessage]) -> None:
+    def close(self) -> None:
+        """Disconnect, dropping deferred responses."""
+        self._plain.close()
+        if self._deferred is not None:
+            self._deferred.purge(blocking=False)
+            self._deferred = None
+
+    def _offset(self, owned: OwnedPartition) -> TopicPartition:
+        census = session_census.encode(owned.ownership.census)
+        return TopicPartition(self._topics.session_requests, owned.number, owned.next_offset, census)
+
+    def _release(
+        self, transaction: Transaction, release: Release, messages: Sequence[PersistedMessage]
+    ) -> None:
         for message in messages:
-            _append(
-                producer, self._topics.shares, message.filter.encode(), message.value, -1, message.headers
-            )
+            transaction.produce(self._topics.shares, message.value, message.filter.encode(), message.headers)
         value, headers = persisted_record.encode_event(EventKind.CLEARED)
-        key = persisted_record.encode_key(release.client_id)
-        _append(producer, self._topics.persisted, key, value, -1, headers)
+        transaction.produce(
+            self._topics.persisted, value, persisted_record.encode_key(release.client_id), headers
+        )
 
-    def _expect_nodes(self, effects: Iterable[Effect]) -> None:
-        # A gateway that is gone for good may be without its Kafka topics; that must not stop all others.
-        for effect in effects:
-            if isinstance(effect, Answer | Disconnect) and effect.node not in self._known_nodes:
-                create_topics(self._kafka, self._topics.of_node(effect.node))
-                self._known_nodes.add(effect.node)
-            if isinstance(effect, Reply) and not self._may_reply:
-                self._expect_answers()
-
-    def _expect_answers(self) -> None:
-        # Older clusters have no topic for them. Where Kafka lets nobody make it, administrators get no answer: what is
-        # decided for them, and for all others, must go on.
-        try:
-            create_topics(self._kafka, [self._topics.of_commands()])
-            self._may_reply = True
-        except KafkaNotReadyError as error:
-            log.warning("administrators are not answered: %s", error)
-
-    def _produce(self, producer: Producer, partition: int, effect: Effect) -> None:
-        topics = self._topics
+    def _store(self, transaction: Transaction, partition: int, effect: Effect) -> None:
         if isinstance(effect, Store):
             value = None if effect.record is None else session_record.encode(effect.record)
             headers = session_record.headers_of(effect.record)
-            _append(producer, topics.sessions, effect.key, value, partition, headers)
+            transaction.produce(self._topics.sessions, value, effect.key, headers, partition)
         elif isinstance(effect, StoreRemoval):
             value = None if effect.due_at_ms is None else removal_record.encode(effect.due_at_ms)
             key = effect.client_id.encode()
-            _append(producer, topics.removed_applications, key, value, partition)
-        elif isinstance(effect, Answer):
-            key = effect.client_id.encode()
+            transaction.produce(self._topics.removed_applications, value, key, partition=partition)
+
+    def _responses(self, effect: Effect) -> Iterator[_Response]:
+        topics = self._topics
+        if isinstance(effect, Answer):
+            topic = node_topic(topics, effect.node, KafkaTopics.session_responses)
             for answer in parts_of(effect.answer):
-                _append(producer, topics.session_responses(effect.node), key, session_event.encode(answer), 0)
-        elif isinstance(effect, Reply) and self._may_reply:
-            answer_key = command_answer.encode_key(effect.answer)
-            _append(
-                producer, topics.command_answers, answer_key, command_answer.encode_value(effect.answer), 0
-            )
+                yield topic, effect.client_id.encode(), session_event.encode(answer)
         elif isinstance(effect, Disconnect):
-            value = session_event.encode_disconnect(effect.wanted)
-            _append(producer, topics.disconnects(effect.node), effect.wanted.client_id.encode(), value, 0)
+            topic = node_topic(topics, effect.node, KafkaTopics.disconnects)
+            yield topic, effect.wanted.client_id.encode(), session_event.encode_disconnect(effect.wanted)
+        elif isinstance(effect, Reply):
+            key, value = command_answer.encode_key(effect.answer), command_answer.encode_value(effect.answer)
+            yield topics.of_commands(), key, value
 
-
-def _append(
-    producer: Producer,
-    topic: str,
-    key: bytes,
-    value: bytes | None,
-    partition: int,
-    headers: RecordHeaders = (),
-) -> None:
-    while True:
+    def _defer(self, topic: str, key: bytes, value: bytes) -> None:
+        """Queue a committed response until its topic is back (I11). If it is lost, the client's CONNECT times out."""
+        if self._deferred is None:
+            self._deferred = new_producer(self._kafka, {"message.max.bytes": MAX_SESSION_RECORD_BYTES})
         try:
-            producer.produce(topic, value, key, partition, headers=list(headers))
-            return
-        except BufferError:
-            producer.poll(0.1)  # a lost node with very many sessions: let some go out
+            self._deferred.poll(0)
+            self._deferred.produce(topic, value, key, 0)
+        except (BufferError, KafkaException) as error:
+            log.warning("Dropped a response for the unavailable Kafka topic %s: %s", topic, error)
+            if isinstance(error, KafkaException) and error.args[0].code() == KafkaError._FATAL:
+                self._deferred = None

@@ -21,10 +21,12 @@ from contracts.will_record import WILL
 from edge.gateway.fresh_headers import FreshHeaders, RoutesTooLargeError
 from edge.gateway.publications import Publication, publish, retain
 from edge.gateway.sessions.effects import PublishWill
-from edge.gateway.state_reading import log_end, log_since, read_state
-from kafkaio import Kafka, Message, Producer
+from kafkaio import Kafka, Message
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
 from kafkaio.topics import partition_count
+from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +64,7 @@ class WillPublications:
         """What is to be written for these; those that their gateways have published are not published again.
 
         Raises:
-            KafkaException, StaleStateError: Kafka does not answer.
+            KafkaException, KafkaNotReadyError: Kafka does not answer.
         """
         there = self._published(wills)
         missing = [effect for effect in wills if effect.kept.connection.encode() not in there]
@@ -84,24 +86,15 @@ class WillPublications:
             log.info("%d wills of lost connections are published, of %d", len(publications), len(wills))
         return Prepared(publications, [message for message in there.values() if _is_retained(message)])
 
-    def write(self, producer: Producer, prepared: Prepared, timeout: float) -> None:
-        """Write within an open transaction what was prepared.
-
-        Args:
-            producer: Whose it is.
-            prepared: What was.
-            timeout: Seconds for Kafka to answer.
-
-        Raises:
-            KafkaException, StaleStateError: Roll it back.
-        """
+    def write(self, transaction: Transaction, prepared: Prepared) -> None:
+        """Add the prepared records to a transaction."""
         headers = self._fresh_headers
         read = retained_record.subscriptions_header({}) if headers is None else headers.subscriptions_read
-        publish(producer, self._topics, prepared.publications, read, timeout)
+        publish(transaction, self._topics, prepared.publications, read)
         for message in prepared.there:
             published = [one for one in record_headers(message) if one[0] != h.ROUTES]
             will = Publication(message.key() or b"", message.value() or b"", published)
-            retain(producer, self._topics, will, read, position_of(message))
+            retain(transaction, self._topics, will, read, position_of(message))
 
     def _published(self, wills: Sequence[PublishWill]) -> dict[bytes, Message]:
         """By connection, of those whose gateway was about to publish their will: the will that is there."""
@@ -113,17 +106,14 @@ class WillPublications:
                 begun[partition] = min(at_ms, begun.get(partition, at_ms))
         wanted = {effect.kept.connection.encode() for effect in wills}
         found: dict[bytes, Message] = {}
-        for partition, at_ms in begun.items():
-            end = log_end(self._kafka, self._topic, partition)
-            start = log_since(self._kafka, self._topic, partition, at_ms - _CLOCK_STEP_MS)
-            if start is None or start >= end:
-                continue
-            for message in read_state(self._kafka, self._topic, partition, end, start):
-                connection = h.first(record_headers(message), WILL)
-                if connection in wanted:
-                    found[connection] = message
-                if position_of(message)[1] >= end - 1:
-                    break  # others go on writing
+        with Offsets(self._kafka, committed=False) as offsets, RangeReader(self._kafka) as reader:
+            for partition, at_ms in begun.items():
+                end = offsets.end(self._topic, partition)
+                start = offsets.at_time(self._topic, at_ms - _CLOCK_STEP_MS, [partition])[partition]
+                for message in reader.records(self._topic, partition, start, end):
+                    connection = h.first(record_headers(message), WILL)
+                    if connection in wanted:
+                        found[connection] = message
         return found
 
 

@@ -9,19 +9,17 @@ dispatcher has seen that the member has left.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 from contracts.kafka_topics import KafkaTopics
+from edge.gateway.node_topics import node_topic
 from edge.gateway.shares.dispatch import Deliver, Write
 from edge.gateway.shares.partition import DispatchedPartition
 from edge.gateway.shares.view import ShareView
 from edge.gateway.shares.writing import write_records
-from edge.gateway.state_reading import StaleStateError
-from edge.gateway.transactional_offsets import send_offsets
-from kafkaio import Kafka, Producer, TopicPartition
-from kafkaio.topics import create_topics
-
-_STEP = 10.0  # seconds for one step of a transaction; without an answer, all of it is begun anew
+from kafkaio import TopicPartition
+from kafkaio.destinations import Destinations
+from kafkaio.groups.role import GroupBatch
+from kafkaio.transactions import Transaction
 
 Decided = Sequence[tuple[DispatchedPartition, Sequence[Write]]]
 """Partitions and what follows for them."""
@@ -34,53 +32,42 @@ class MembersChangedError(Exception):
 class Commits:
     """A dispatcher's transactions."""
 
-    def __init__(self, kafka: Kafka, topics: KafkaTopics, view: ShareView) -> None:
-        self._kafka, self._topics = kafka, topics
-        self._view = view
-        self._known_nodes: set[str] = set()
+    def __init__(self, topics: KafkaTopics, view: ShareView, destinations: Destinations) -> None:
+        self._topics, self._view, self._destinations = topics, view, destinations
 
-    def forget_nodes(self) -> None:
-        """Something failed, perhaps because a gateway's Kafka topics are gone."""
-        self._known_nodes.clear()
+    def unreachable(self, nodes: Iterable[str]) -> set[str]:
+        """Those of the nodes whose share downlink is unavailable."""
+        downlinks = {node: node_topic(self._topics, node, KafkaTopics.share_downlink) for node in set(nodes)}
+        unavailable = self._destinations.unavailable(downlinks.values())
+        return {node for node, topic in downlinks.items() if topic.name in unavailable}
 
-    def commit(self, writer: DispatchedPartition, decided: Decided, group: Any) -> None:
-        """Write what was decided, under the transactional id of one of the partitions.
+    def commit(self, batch: GroupBatch[DispatchedPartition], decided: Decided) -> int:
+        """Write the decisions. Returns how many deliveries were dropped for an unavailable downlink (I11).
 
         Raises:
             MembersChangedError: Nothing was written; decide again.
-            KafkaException, BufferError, KafkaNotReadyError, StaleStateError: Whether it was written is not known; load
-                the partitions again.
+            KafkaException, KafkaNotReadyError: The outcome is unknown; reload the partitions.
         """
-        producer = writer.producer
-        if producer is None:
-            raise StaleStateError("the writer is gone")
         writes = [write for _, some in decided for write in some]
-        self._expect_nodes(writes)
-        producer.begin_transaction()
-        for partition, some in decided:
-            write_records(producer, self._topics, partition, some)
-        self._check(producer, writes)
-        read = [
-            TopicPartition(self._topics.shares, one.number, one.dispatch.state.next_offset)
-            for one, _ in decided
-        ]
-        send_offsets(producer, read, group, _STEP)
-        producer.commit_transaction(_STEP)
+        nodes = list(filter(None, map(_downlink_node, writes)))
+        unreachable = self.unreachable(nodes)
+        offsets = [TopicPartition(self._topics.shares, one.number, one.next_offset) for one, _ in decided]
+        with batch.transaction(offsets[0].partition, offsets) as transaction:
+            for partition, some in decided:
+                writable = (write for write in some if _downlink_node(write) not in unreachable)
+                write_records(transaction, self._topics, partition, writable if unreachable else some)
+            self._check(transaction, writes)
+        return sum(map(nodes.count, unreachable))
 
-    def _expect_nodes(self, writes: Iterable[Write]) -> None:
-        # A gateway that is gone for good may be without its Kafka topics; that must not stop all the others.
-        for write in writes:
-            if isinstance(write, Deliver) and write.member.node not in self._known_nodes:
-                create_topics(self._kafka, self._topics.of_node(write.member.node))
-                self._known_nodes.add(write.member.node)
-
-    def _check(self, producer: Producer, writes: Sequence[Write]) -> None:
+    def _check(self, transaction: Transaction, writes: Sequence[Write]) -> None:
         chosen = {(write.message.group, write.member) for write in writes if isinstance(write, Deliver)}
         if not chosen:
             return
-        if producer.flush(_STEP):
-            raise BufferError("Kafka does not take what was dispatched")
+        transaction.flush()
         self._view.catch_up()
         if any(member not in self._view.groups.members(group) for group, member in chosen):
-            producer.abort_transaction(_STEP)
             raise MembersChangedError
+
+
+def _downlink_node(write: Write) -> str | None:
+    return write.member.node if isinstance(write, Deliver) and not write.is_into_session else None

@@ -9,7 +9,15 @@ from pathlib import Path
 from resource import getpagesize
 
 from contracts import state_record
-from contracts.state_record import Authentication, GatewayState, Latency, Rates, RouterSeen, percentile
+from contracts.state_record import (
+    Authentication,
+    FailingCheck,
+    GatewayState,
+    Latency,
+    Rates,
+    RouterSeen,
+    percentile,
+)
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
 from edge.gateway.router_view import RouterView
@@ -35,6 +43,7 @@ class NodeParts:
     router: RouterView
     authentication: Callable[[], Authentication]
     strategies: Strategies
+    failing: Callable[[], tuple[FailingCheck, ...]] = tuple
 
 
 @dataclass(frozen=True)
@@ -88,6 +97,7 @@ class NodeState:
                 authentication=parts.authentication(),
                 share_strategies={"": default.value} | {name: one.value for name, one in groups.items()},
                 counters=counters,
+                failing=() if is_last else parts.failing(),
             )
         )
 

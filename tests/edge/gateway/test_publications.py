@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator
 
 import pytest
@@ -12,10 +11,11 @@ from contracts import publish_record, retained_record
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
 from contracts.retained_record import subscriptions_header
 from edge.gateway.publications import Publication, publish
-from edge.gateway.state_reading import StaleStateError, log_end, read_state
 from kafkaio.clients import new_transactional_producer
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
-from kafkaio.topics import partition_count
+from kafkaio.transactions import Transaction
 from tests.edge.gateway.conftest import Cluster
 
 pytestmark = pytest.mark.live
@@ -40,20 +40,9 @@ def producer(cluster: Cluster) -> Iterator[Producer]:
 
 def records(cluster: Cluster, topic: str) -> list[Message]:
     """All that is committed, once the transactions' ends stand in each partition."""
-    while True:
-        with contextlib.suppress(StaleStateError):
-            return read_all(cluster, topic)
-
-
-def read_all(cluster: Cluster, topic: str) -> list[Message]:
-    partitions = partition_count(cluster.kafka, topic)
-    ends = {partition: log_end(cluster.kafka, topic, partition) for partition in range(partitions)}
-    return [
-        message
-        for partition, end in ends.items()
-        if end
-        for message in read_state(cluster.kafka, topic, partition, end)
-    ]
+    with Offsets(cluster.kafka, committed=False) as offsets, RangeReader(cluster.kafka) as reader:
+        ends = offsets.ends(topic)
+        return [record for number, end in ends.items() for record in reader.records(topic, number, 0, end)]
 
 
 def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Producer) -> None:
@@ -63,7 +52,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
         publication(b"b", b"2", retain=False),
         publication(b"c", b"", retain=True),
     ]
-    publish(producer, topics, wanted, READ, 30)
+    publish(Transaction(producer), topics, wanted, READ)
     producer.commit_transaction(30)
     published = {message.key(): position_of(message) for message in records(cluster, topics.publishes)}
     assert published.keys() == {b"a", b"b", b"c"}
@@ -85,7 +74,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
 
 
 def test_what_is_rolled_back_is_nowhere(cluster: Cluster, producer: Producer) -> None:
-    publish(producer, cluster.topics, [publication(b"a", b"1", retain=True)], READ, 30)
+    publish(Transaction(producer), cluster.topics, [publication(b"a", b"1", retain=True)], READ)
     producer.abort_transaction(30)
     assert not records(cluster, cluster.topics.publishes)
     assert not records(cluster, cluster.topics.retained)

@@ -13,11 +13,12 @@ from confluent_kafka.admin import AdminClient
 
 from admin.stack.gateway import MqttAddress
 from contracts.application_shares import consumer_group, share_target
-from edge.gateway.application_shares.dispatcher import EntityDispatcher
 from edge.gateway.gateway import Gateway
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
+from kafkaio.destinations import Destinations
 from kafkaio.topics import create_topics
+from kafkaio.transactions import Transaction
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection
@@ -227,21 +228,17 @@ async def test_what_was_not_committed_is_given_once(
     cluster: Cluster, two: Any, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As if gateways died when all of a round was written."""
-    commit = EntityDispatcher._commit
+    send_offsets = Transaction.send_offsets
     left = [1, 1]
 
-    def fail(self: EntityDispatcher, consumer: Any, producer: Any, chosen: Any, taking: Any) -> None:
-        if not left:
-            commit(self, consumer, producer, chosen, taking)
-            return
-        left.pop()
-        producer.begin_transaction()
-        for delivery in chosen:
-            self._write(producer, delivery)
-        assert producer.flush(30) == 0
-        raise KafkaException(KafkaError(KafkaError._FAIL, "as if it died"))
+    def fail(self, offsets, group):
+        if left and offsets[0].metadata and offsets[0].topic == cluster.topics.application_share(FILTER):
+            left.pop()
+            self.flush()
+            raise KafkaException(KafkaError(KafkaError._FAIL, "as if it died"))
+        send_offsets(self, offsets, group)
 
-    monkeypatch.setattr(EntityDispatcher, "_commit", fail)
+    monkeypatch.setattr(Transaction, "send_offsets", fail)
     router, members = Router(cluster), Members()
     (_, one), (_, other) = two
     async with members.member(one, unique("app")), members.member(other, unique("app")):
@@ -249,6 +246,16 @@ async def test_what_was_not_committed_is_given_once(
         assert router.write(8) == await members.take(8)
         assert not left
         assert members.came.empty()
+
+
+@pytest.mark.usefixtures("entity")
+async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, two, unique, monkeypatch):
+    members, name = Members(), unique("app")
+    monkeypatch.setattr(Destinations, "unavailable", lambda *_: {cluster.topics.application(name)})
+    (_, one), _ = two
+    async with members.member(one, name) as skipped, members.member(one, unique("app")):
+        assert Router(cluster).write(20) == await members.take(20)
+        assert not skipped.numbers
 
 
 async def test_an_entity_that_is_made_anew(

@@ -1,27 +1,26 @@
-"""What an owner writes for administrators, on librdkafka's own Kafka; all else is tried on real ones."""
+"""What an owner writes for administrators and for unavailable topics, on the mock cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from contextlib import closing
 from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 from confluent_kafka import TopicPartition
 
-from contracts import command_answer, subscription_record
+from contracts import command_answer, session_event, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
-from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
+from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.session_census import Census
 from contracts.session_event import Subscription
-from edge.gateway.sessions import transactions
-from edge.gateway.sessions.effects import Effect, Reply, Subscribe
-from edge.gateway.sessions.partition import OwnedPartition
-from edge.gateway.sessions.plain_effects import PlainEffects
+from edge.gateway.sessions.effects import Answer, Effect, Reply, Subscribe
 from edge.gateway.sessions.transactions import Transactions
-from kafkaio.clients import new_consumer, new_transactional_producer
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.topics import partition_count
+from kafkaio import destinations
+from kafkaio.clients import new_consumer
+from kafkaio.destinations import Destinations
+from kafkaio.groups.role import GroupBatch
+from kafkaio.transactions import fencing_producer
+from tests.kafkaio.mock_cluster import MockCluster
 
 MEMBER, ALONE = Subscription("$share/g/a", 1), Subscription("b", 1)
 EFFECTS: list[Effect] = [
@@ -31,21 +30,31 @@ EFFECTS: list[Effect] = [
 ]
 
 
-def commit(kafka: str, topics: KafkaTopics) -> int:
-    """Carry them out in one round; how many partitions the subscription log has."""
-    for topic in (topics.publishes, topics.session_requests, topics.command_answers, topics.persisted):
-        partition_count(kafka, topic)
-    partitions = partition_count(kafka, topics.subscriptions)
-    producer = new_transactional_producer(kafka, f"{topics.prefix}-0")
-    producer.init_transactions(60)
-    group = new_consumer(kafka, {"group.id": topics.prefix})
-    plain = PlainEffects(kafka, topics, partitions)
-    owned: Any = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
-    work = Transactions(kafka, topics, plain)
-    work.commit(producer, [(cast(OwnedPartition, owned), EFFECTS)], group.consumer_group_metadata(), 0.0)
-    group.close()
-    plain.close()
-    return partitions
+TOPICS = KafkaTopics("tx")
+
+
+@pytest.fixture
+def brokers():
+    with closing(MockCluster()) as cluster:
+        for topic in (*TOPICS.shared(), *TOPICS.of_node("gw1"), *TOPICS.of_node("gw2")):
+            cluster.create(topic.name, 4)
+        yield cluster
+
+
+@pytest.fixture
+def commit(brokers, monkeypatch):
+    monkeypatch.setattr(destinations, "_ELECTION", 0.0)
+    monkeypatch.setattr(destinations, "_LOOKUP", 60.0)
+    kafka = brokers.bootstrap
+    owned = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
+    with (
+        closing(new_consumer(kafka)) as group,
+        closing(Transactions(kafka, TOPICS, Destinations(kafka))) as work,
+    ):
+        batch = GroupBatch(
+            {0: owned}, {}, {0: fencing_producer(kafka, "id")}, group.consumer_group_metadata()
+        )
+        yield lambda effects: work.commit(batch, [(owned, effects)], 0.0)
 
 
 def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
@@ -59,35 +68,21 @@ def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
     return message.key() or b"", message.value() or b""
 
 
-def test_subscriptions_and_the_answer(
-    mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    topics = KafkaTopics(unique("tx"))
-    made: list[KafkaTopic] = []
-
-    def create(_kafka: str, wanted: Iterable[KafkaTopic]) -> None:
-        made.extend(wanted)
-
-    monkeypatch.setattr(transactions, "create_topics", create)
-    partitions = commit(mock_kafka, topics)
-    assert made == [topics.of_commands()]
-    assert command_answer.decode(*read(mock_kafka, topics.command_answers, 0)).reasons == (1, 1)
+def test_subscriptions_and_the_answer(brokers, commit):
+    commit(EFFECTS)
+    assert command_answer.decode(*read(brokers.bootstrap, TOPICS.command_answers, 0)).reasons == (1, 1)
     for one, kind, is_online in ((MEMBER, "device", False), (ALONE, "app", True)):
-        place = subscription_partition(one.filter, partitions)
-        record = subscription_record.decode(*read(mock_kafka, topics.subscriptions, place))
+        partition = subscription_partition(one.filter, 4)
+        record = subscription_record.decode(*read(brokers.bootstrap, TOPICS.subscriptions, partition))
         assert (record.subscribed_filter, record.kind, record.online) == (one.filter, kind, is_online)
 
 
-def test_where_answers_have_no_topic_all_else_goes_on(
-    mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Nobody may be kept from a session because an administrator can't be told of it."""
-    topics = KafkaTopics(unique("tx"))
-
-    def refuse(_kafka: str, _wanted: Iterable[KafkaTopic]) -> None:
-        raise KafkaNotReadyError("Kafka did not create it: not authorized")
-
-    monkeypatch.setattr(transactions, "create_topics", refuse)
-    partitions = commit(mock_kafka, topics)
-    place = subscription_partition(ALONE.filter, partitions)
-    assert read(mock_kafka, topics.subscriptions, place)[0]
+def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commit):
+    healthy, offline = map(TOPICS.session_responses, ("gw1", "gw2"))
+    for topic in (offline, TOPICS.command_answers):
+        brokers.elect(topic, -1)
+    refused = session_event.Refused("connection", 0x97)
+    commit([*EFFECTS, Answer("gw2", "late", refused), Answer("gw1", "served", refused)])
+    assert read(brokers.bootstrap, healthy, 0)[0] == b"served"
+    brokers.elect(offline, 2)
+    assert read(brokers.bootstrap, offline, 0)[0] == b"late"

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, cast
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import Producer
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from edge.gateway.shares import commits as module
 from edge.gateway.shares.commits import Commits, MembersChangedError
 from edge.gateway.shares.dispatch import Dispatch
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.shares.partition import DispatchedPartition
 from edge.gateway.shares.strategies import Strategies
-from edge.gateway.shares.view import ShareView
+from kafkaio.groups.role import GroupBatch
 from tests.edge.gateway.shares.test_dispatch import G, message
 
 TOPICS = KafkaTopics("p")
@@ -72,27 +71,32 @@ def view() -> View:
 
 
 @pytest.fixture
-def commits(view: View, monkeypatch: pytest.MonkeyPatch) -> Commits:
-    monkeypatch.setattr(module, "create_topics", lambda *_: None)
-    return Commits("nowhere", TOPICS, cast(ShareView, view))
+def recorder():
+    return Recorder()
+
+
+@pytest.fixture
+def commit(view, partition, recorder):
+    commits = Commits(TOPICS, view, Mock(unavailable=lambda _: {TOPICS.share_downlink("offline")}))
+    batch = GroupBatch({3: partition}, {}, {3: recorder}, None)
+    return lambda writes: commits.commit(batch, [(partition, writes)])
 
 
 @pytest.fixture
 def partition() -> DispatchedPartition:
-    made = DispatchedPartition("nowhere", TOPICS, 3, Strategies())
+    made = DispatchedPartition(3, Strategies())
     made.dispatch = Dispatch()
     made.dispatch.take(0, b"", message())
-    made.producer = cast(Producer, Recorder())
     return made
 
 
 @pytest.mark.parametrize("news", ["left", "offline", "nothing"])
 def test_what_was_chosen_must_still_hold(
-    view: View, commits: Commits, partition: DispatchedPartition, news: str
+    view: View, commit, recorder, partition: DispatchedPartition, news: str
 ) -> None:
     view.groups.put(joined("a"))
     view.groups.put(joined("b"))
-    dispatch, recorder = partition.dispatch, cast(Recorder, partition.producer)
+    dispatch = partition.dispatch
     chosen = dispatch.plan(view.groups.members)
     [name] = [write.member.client_id for write in chosen if hasattr(write, "member")]
     change = {
@@ -101,26 +105,32 @@ def test_what_was_chosen_must_still_hold(
     }
     view.news = [change.get(news, lambda: None)]
     if news == "nothing":
-        commits.commit(partition, [(partition, chosen)], None)
+        commit(chosen)
         assert recorder.said == ["begin", "flush", "offsets [(3, 1)]", "commit"]
         assert recorder.records == [("p.msg.persisted", name.encode()), ("p.msg.shared.state", b"3")]
         return
     with pytest.raises(MembersChangedError):
-        commits.commit(partition, [(partition, chosen)], None)
+        commit(chosen)
     assert recorder.said == ["begin", "flush", "abort"]
     dispatch.undo()
-    commits.commit(partition, [(partition, dispatch.plan(view.groups.members))], None)
+    commit(dispatch.plan(view.groups.members))
     [other] = {"a", "b"} - {name}
     assert recorder.records[0] == ("p.msg.persisted", other.encode())
 
 
 def test_nobody_chosen_needs_no_second_look(
-    commits: Commits, partition: DispatchedPartition, view: View
+    commit, recorder, partition: DispatchedPartition, view: View
 ) -> None:
     view.groups.put(joined("a", online=False))
-    commits.commit(partition, [(partition, partition.dispatch.plan(view.groups.members))], None)
-    recorder = cast(Recorder, partition.producer)
+    commit(partition.dispatch.plan(view.groups.members))
     assert recorder.said == ["begin", "offsets [(3, 1)]", "commit"]
     assert recorder.records == [
         ("p.msg.shared.state", f"3\0{G}".encode()), ("p.msg.persisted", G.encode()), ("p.msg.shared.state", b"3"),
     ]  # fmt: skip
+
+
+def test_an_unavailable_downlink_stays_out_of_the_transaction(commit, recorder, partition, view):
+    view.groups.put(SubscriptionRecord("a", "t", "offline", 1, "g"))
+    assert commit(partition.dispatch.plan(view.groups.members)) == 1
+    assert recorder.records == [("p.msg.shared.state", b"3")]
+    assert recorder.said[-1] == "commit"
