@@ -13,6 +13,7 @@ from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from kafkaio import KafkaError, Message
 from kafkaio.clients import new_producer
+from kafkaio.producing import produce_blocking
 
 PARTITIONS = 2
 """Of `tbmq.client.subscriptions`: contracts' default, which the embedded stack uses."""
@@ -65,18 +66,14 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
         before, after = _value_around(node)
         value = before + filter.encode() + after
         partition = subscription_partition(filter, PARTITIONS)
-        while True:
-            try:
-                producer.produce(
-                    topics.subscriptions,
-                    value,
-                    encode_key(client, filter),
-                    partition,
-                    written,
-                )
-                break
-            except BufferError:
-                producer.poll(0.1)
+        produce_blocking(
+            producer,
+            topics.subscriptions,
+            value,
+            encode_key(client, filter),
+            partition=partition,
+            on_delivery=written,
+        )
         count += 1
         if count % 1_000 == 0:
             producer.poll(0)

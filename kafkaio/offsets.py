@@ -187,19 +187,3 @@ def first_ends(kafka: Kafka, topic: str, partitions: int, *, committed: bool = T
 def from_end(kafka: Kafka, topic: str) -> TopicPartition:
     """The current end of a single-partition topic, as a reader's start. Raises as `first_ends` does."""
     return TopicPartition(topic, 0, first_ends(kafka, topic, 1)[0])
-
-
-def end_offsets(consumer: Consumer, topic: str, partitions: int, timeout: float) -> dict[int, int]:
-    """The end offset of each partition, in one request: where the next record will stand.
-
-    Raises:
-        KafkaException: Kafka did not answer in time.
-    """
-    # offsets_for_times passes the logical offset on as the timestamp, and -1 asks a broker for its latest.
-    latest = [TopicPartition(topic, partition, -1) for partition in range(partitions)]
-    ends = {}
-    for found in consumer.offsets_for_times(latest, timeout=timeout):
-        if found.error is not None:
-            raise KafkaException(found.error)
-        ends[found.partition] = found.offset
-    return ends

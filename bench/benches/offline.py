@@ -17,6 +17,7 @@ from contracts.persisted_record import encode_key
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import TOPIC, encode_id
 from kafkaio.clients import new_producer
+from kafkaio.producing import produce_blocking
 
 _EACH = 10
 _PAYLOAD = 256
@@ -77,12 +78,9 @@ def write_messages(stack: SinkStack, sessions: int, each: int) -> None:
     payload = os.urandom(_PAYLOAD)
     publish = encode_headers(PublishRecord("", payload, "bench", "gw1", 1))
     for count, (key, headers) in enumerate(records(sessions, each, publish), 1):
-        while True:
-            try:
-                producer.produce(topic, payload, key, partition_of(key, partitions), headers=headers)  # type: ignore[arg-type] # invariance only
-                break
-            except BufferError:
-                producer.poll(0.1)
+        produce_blocking(
+            producer, topic, payload, key, headers=headers, partition=partition_of(key, partitions)
+        )
         if count % 1_000 == 0:
             producer.poll(0)
     if producer.flush(120):

@@ -25,6 +25,7 @@ from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, encode_headers
 from kafkaio.clients import new_producer
+from kafkaio.producing import produce_blocking
 
 _SMALL = 1_000
 _MEMORY = "2g"
@@ -135,12 +136,7 @@ def write_backlog(bootstrap: str, kafka_topic: str, messages: int, mqtt_topics: 
     for number in range(messages):
         # A large step spreads the messages over the table, so that no cache makes a large one look small.
         topic = f"fleet/{number * 7_919 % mqtt_topics}/state"
-        while True:
-            try:
-                producer.produce(kafka_topic, payload, topic.encode(), headers=headers)  # type: ignore[arg-type] # invariance only
-                break
-            except BufferError:
-                producer.poll(0.1)
+        produce_blocking(producer, kafka_topic, payload, topic.encode(), headers=headers)
         if number % 1_000 == 0:
             producer.poll(0)
     if producer.flush(60):

@@ -22,7 +22,7 @@ from edge.gateway.ingress import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.offsets import end_offsets
+from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
 from tests.live.peers import eventually
 
@@ -392,7 +392,7 @@ class Watch:
         config = {"bootstrap.servers": cluster.kafka, "group.id": "watch", "enable.partition.eof": True}
         self._consumer = Consumer(config)
         self._topic = cluster.topics.publishes
-        self._start = end_offsets(self._consumer, self._topic, 3, 10.0)
+        self._start = first_ends(cluster.kafka, self._topic, 3)
 
     def messages(self, topic: str) -> list[Message]:
         """Each record of an MQTT topic."""
