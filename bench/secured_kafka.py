@@ -16,7 +16,7 @@ from admin.stack.kafka import SECONDS_TO_START, STARTED, broker_command, storage
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.certificates import write_certificates
-from kafkaio import KafkaConnection, KafkaException
+from kafkaio import ElectionType, KafkaConnection, KafkaException
 from kafkaio.acls import required_acls
 from kafkaio.clients import new_admin
 
@@ -114,6 +114,11 @@ class SecuredKafka:
         raise PartError(
             f"Replicas were not in sync within {_SECONDS_TO_SYNC:.0f} s: see {self.folder / 'logs'}."
         )
+
+    def elect_preferred_leaders(self) -> None:
+        """Give restarted brokers their partitions back now; Kafka would do so within five minutes."""
+        admin = new_admin(self.connection)
+        admin.elect_leaders(ElectionType.PREFERRED, request_timeout=60).result()
 
     def close(self) -> None:
         """Kill all brokers: the last ones could not shut down in order, without a quorum."""

@@ -6,6 +6,7 @@ The client classes are exported for type annotations. Construct clients with `ka
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
+    ElectionType,
     KafkaError,
     KafkaException,
     Message,
@@ -23,6 +24,7 @@ __all__ = [
     "AdminClient",
     "ConfigResource",
     "Consumer",
+    "ElectionType",
     "Kafka",
     "KafkaConnection",
     "KafkaError",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -14,9 +15,12 @@ from rich.console import Console
 
 from admin.errors import AdminError
 from admin.stack.embedded import StackOptions, embedded_stack
+from bench.chaos.broker_failures import BrokerFailures
 from bench.chaos.plan import GATEWAY_SETTINGS, Options
-from bench.chaos.report import closing_line, faults_table, verdicts_table, write_report
-from bench.chaos.run import Chaos, Outcome
+from bench.chaos.report import closing_line, faults_table, recovery_table, verdicts_table, write_report
+from bench.chaos.run import Chaos, Outcome, Tell
+from bench.secured_kafka import secured_kafka
+from contracts.kafka_topics import DEFAULT_PREFIX
 
 BATCH_SECONDS = 20
 """Of the router: short, so that faults meet its rollovers too."""
@@ -32,6 +36,13 @@ def chaos(
     duration: Annotated[float, typer.Option(min=10, help="Seconds of traffic and faults.")] = 600.0,
     rate: Annotated[float, typer.Option(min=0.1, help="Messages a second of each of 20 publishers.")] = 4.0,
     gateways: Annotated[int, typer.Option(min=2, max=16, help="How many gateways.")] = 3,
+    cluster: Annotated[
+        bool,
+        typer.Option(
+            "--cluster",
+            help="Fail three secured Kafka brokers instead: each gets SIGTERM, kill -9 and 100 s of SIGSTOP.",
+        ),
+    ] = False,
     out: Annotated[Path, typer.Option(help="The report as JSON.", metavar="FILE")] = Path(
         "bench/results/chaos.json"
     ),
@@ -50,11 +61,8 @@ def chaos(
         stack_options = StackOptions(
             data, gateways=gateways, batch_seconds=BATCH_SECONDS, gateway_settings=GATEWAY_SETTINGS
         )
-        with embedded_stack(
-            stack_options, lambda line: console.print(f"[dim]{line}[/dim]", highlight=False)
-        ) as stack:
-            chaos = Chaos(stack, options, lambda line: console.print(line, highlight=False))
-            outcome = uvloop.run(chaos.run())
+        run = _fail_brokers if cluster else _fail_components
+        outcome = run(stack_options, options, lambda line: console.print(line, highlight=False, markup=False))
         holds = outcome.holds
         _show(outcome, console)
         write_report(outcome, out)
@@ -70,8 +78,21 @@ def chaos(
         raise typer.Exit(1)
 
 
+def _fail_components(stack_options: StackOptions, options: Options, report: Tell) -> Outcome:
+    with embedded_stack(stack_options, report) as stack:
+        return uvloop.run(Chaos(stack, options, report).run())
+
+
+def _fail_brokers(stack_options: StackOptions, options: Options, report: Tell) -> Outcome:
+    report("Starting three Kafka brokers")
+    with secured_kafka(stack_options.data / "brokers") as cluster:
+        on_cluster = replace(stack_options, kafka=cluster.restricted(DEFAULT_PREFIX))
+        with embedded_stack(on_cluster, report) as stack:
+            return uvloop.run(BrokerFailures(stack, options, report, cluster).run())
+
+
 def _show(outcome: Outcome, console: Console) -> None:
-    console.print(faults_table(outcome.struck))
+    console.print((faults_table if outcome.options.is_roaming else recovery_table)(outcome.struck))
     if outcome.restarts_unasked:
         ended = ", ".join(f"{part} {count}" for part, count in outcome.restarts_unasked.items())
         console.print(f"Parts that ended by themselves and were restarted: {ended}.", highlight=False)

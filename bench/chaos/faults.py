@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from admin.stack.embedded import Stack
+from bench.chaos.recovery import Recovery
 
-KILL, STOP = "kill -9", "stop"
+KILL, STOP, TERMINATE = "kill -9", "stop", "SIGTERM"
 _STOPPED = {"kafka": (1.0, 8.0)}
 _STOPPED_OTHERS = (1.0, 14.0)
 """Seconds of SIGSTOP: from a hiccup to longer than a gateway's session timeout. Kafka's own clients give up later."""
@@ -26,7 +27,7 @@ class Fault:
 
     part: str
     kind: str
-    """`kill -9`, or `stop`: SIGSTOP, and SIGCONT some seconds later."""
+    """`SIGTERM`, `kill -9`, or `stop`: SIGSTOP, and SIGCONT some seconds later."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +39,8 @@ class Struck:
     """Seconds since the run began."""
     lasted: float
     """Until the part, and all others, said that they were ready."""
+    recovery: Recovery | None = None
+    """Measured only while clients stay connected."""
 
 
 def all_faults(gateways: Sequence[str]) -> list[Fault]:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from contracts.topics import matches
+from contracts.topics import matches, parse_share
 from edge.mqtt.protocol import ProtocolVersion
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _ROOT = "chaos"
+WILLS = "wills"
+"""The first level of every will's topic."""
 _APPLICATION = "app-"
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*"}
 """By what the gateways know APPLICATIONs."""
@@ -31,6 +33,8 @@ class Options:
     """Messages that a publisher has under way before it waits for acknowledgements."""
     patience: float = 120.0
     """Seconds without any progress after which what is missing counts as lost."""
+    is_roaming: bool = True
+    """Whether clients come and go; otherwise they stay connected and have wills."""
 
 
 @dataclass(frozen=True)
@@ -56,7 +60,9 @@ class SubscriberPlan:
 
     def wanted(self, topics: Mapping[str, int]) -> dict[str, int]:
         """Topics → QoS of what is published there, as topics that the filter matches → QoS of what must come."""
-        return {topic: min(qos, self.qos) for topic, qos in topics.items() if matches(self.filter, topic)}
+        share = parse_share(self.filter)
+        filter = share.filter if share else self.filter
+        return {topic: min(qos, self.qos) for topic, qos in topics.items() if matches(filter, topic)}
 
 
 def publisher_plans(count: int) -> list[PublisherPlan]:
@@ -84,6 +90,14 @@ def subscriber_plans() -> list[SubscriberPlan]:
         SubscriberPlan("device-all", f"{_ROOT}/#", 1, True, V5),
         SubscriberPlan(f"{_APPLICATION}all", f"{_ROOT}/#", 1, True, V4),
         SubscriberPlan("clean-all", f"{_ROOT}/#", 1, False, V4),
+    ]
+
+
+def shared_subscriber_plans() -> list[SubscriberPlan]:
+    """Groups of one member, which must get everything as long as it stays connected."""
+    return [
+        SubscriberPlan("shared-device", f"$share/devices/{_ROOT}/0/#", 2, True, V5),
+        SubscriberPlan("shared-clean", f"$share/clean/{_ROOT}/1/#", 1, False, V5),
     ]
 
 

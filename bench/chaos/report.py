@@ -12,6 +12,7 @@ from typing import Any
 from rich.table import Column, Table
 
 from bench.chaos.faults import Struck
+from bench.chaos.recovery import GOAL
 from bench.chaos.run import Outcome
 
 _WHATS = ("missing", "repeated", "late", "wrong")
@@ -25,6 +26,21 @@ def faults_table(struck: Sequence[Struck]) -> Table:
     for (part, kind), count in sorted(_counted(struck).items()):
         longest = max(s.lasted for s in struck if (s.fault.part, s.fault.kind) == (part, kind))
         table.add_row(f"{kind} {part}", str(count), f"{longest:.1f}")
+    return table
+
+
+def recovery_table(struck: Sequence[Struck]) -> Table:
+    """A row for each fault whose recovery was measured."""
+    headings = ("longest PUBACK s", "longest delivery s", f"deliveries resume after s (goal {GOAL:g})")
+    table = Table("fault", *(Column(heading, justify="right") for heading in headings), "slowest subscriber")
+    for one in struck:
+        if recovery := one.recovery:
+            figures = recovery.acknowledgement_stall, recovery.delivery_stall, recovery.delivery_lag
+            table.add_row(
+                f"{one.fault.kind} {one.fault.part}",
+                *(f"{figure:.1f}" for figure in figures),
+                recovery.slowest_subscriber + (" (goal missed)" if recovery.delivery_lag > GOAL else ""),
+            )
     return table
 
 

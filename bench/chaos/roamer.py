@@ -11,7 +11,8 @@ from typing import Any
 
 from admin.demo.client import Client, ConnectionLostError, new_session
 from admin.stack.gateway import MqttAddress
-from edge.mqtt.packets import Connect, Publish
+from bench.chaos.plan import WILLS
+from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 
@@ -53,6 +54,7 @@ class Run:
     """What all clients of a run share."""
 
     addresses: Sequence[MqttAddress]
+    is_roaming: bool = True
     began_at: float = field(default_factory=time.monotonic)
     moves: int = 0
     """Grows with all that happens, so that standing still can be told."""
@@ -155,6 +157,7 @@ class Roamer:
             clean_start=not self._is_persistent,
             # Some notice that their gateway stands still, others wait for it.
             keep_alive=self._choice.choice((0, 5)),
+            will=None if self._run.is_roaming else Will(f"{WILLS}/{self.name}", b"", qos=1),
             properties=Properties(session_expiry_interval=_EXPIRY)
             if is_v5 and self._is_persistent
             else NO_PROPERTIES,
@@ -171,7 +174,7 @@ class Roamer:
         moving = asyncio.ensure_future(self._is_moving.wait())
         settling = asyncio.ensure_future(self._run.is_settling.wait())
         try:
-            stay = self._choice.uniform(*self._habits.stay)
+            stay = self._choice.uniform(*self._habits.stay) if self._run.is_roaming else None
             waiting: set[asyncio.Future[Any]] = {client.ended, moving, settling}
             await asyncio.wait(waiting, timeout=stay, return_when=asyncio.FIRST_COMPLETED)
             if settling.done():

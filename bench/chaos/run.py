@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from admin.demo.client import Client, ConnectionLostError
 from admin.stack.embedded import Stack
 from bench.chaos.faults import Faults, Struck
-from bench.chaos.plan import Options, publisher_plans, subscriber_plans, topics_of
+from bench.chaos.plan import Options, publisher_plans, shared_subscriber_plans, subscriber_plans, topics_of
 from bench.chaos.roamer import Roamer, Run, Visit
 from bench.chaos.traffic import Publisher, Subscriber
 from bench.chaos.verdict import Verdict, judge
@@ -56,7 +56,7 @@ class Chaos:
         self._options = options
         self._tell = tell
         self._stack = stack
-        self._run = Run(stack.mqtt)
+        self._run = Run(stack.mqtt, options.is_roaming)
         publishers = publisher_plans(options.publishers)
         topics = topics_of(publishers)
         self._published = dict.fromkeys(topics, 0)
@@ -65,7 +65,7 @@ class Chaos:
         ]
         self._subscribers = [
             Subscriber(self._run, plan, self._published, topics, choice(plan.name))
-            for plan in subscriber_plans()
+            for plan in subscriber_plans() + ([] if options.is_roaming else shared_subscriber_plans())
         ]
         self._faults = Faults(stack, choice("faults"), tell)
         self._tasks: list[asyncio.Task[None]] = []
@@ -88,7 +88,7 @@ class Chaos:
             await self._until(self._all_in, "all clients are connected")
             self._run.began_at = time.monotonic()
             self._tasks += [asyncio.create_task(publisher.publish()) for publisher in self._publishers]
-            await self._faults.strike_until(self._run.began_at, self._options.seconds)
+            await self._strike()
             await self._come_to_rest()
             await self._look_at_connections()
         finally:
@@ -100,6 +100,9 @@ class Chaos:
                     client.drop()
         return self._outcome()
 
+    async def _strike(self) -> None:
+        await self._faults.strike_until(self._run.began_at, self._options.seconds)
+
     async def _come_to_rest(self) -> None:
         """Wait until all is acknowledged and delivered; then everybody moves once more, and one last number comes.
 
@@ -110,6 +113,8 @@ class Chaos:
             publisher.stop()
         self._run.is_settling.set()
         await self._until(self._all_done, "all is acknowledged and delivered")
+        if not self._options.is_roaming:
+            await self._flush_acknowledgements()
         self._tell(f"{self._run.now():6.1f} s  everybody moves once more")
         for roamer in self._roamers:
             roamer.move()
@@ -122,6 +127,10 @@ class Chaos:
         for subscriber in self._subscribers:
             subscriber.stretches[-1].is_last = True
         self._tell(f"{self._run.now():6.1f} s  quiet")
+
+    async def _flush_acknowledgements(self) -> None:
+        """A PUBACK lost with a dropped connection would rightly cause a duplicate."""
+        await asyncio.gather(*(_answers(roamer.client) for roamer in self._roamers if roamer.client))
 
     async def _look_at_connections(self) -> None:
         """One live connection for each client id: the present one answers, and all earlier ones have ended."""

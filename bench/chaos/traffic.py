@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Mapping
+from functools import partial
 
 from admin.demo.client import Client, ConnectionLostError
 from bench.chaos.plan import Options, PublisherPlan, SubscriberPlan
+from bench.chaos.recovery import Exchange
 from bench.chaos.roamer import Habits, Roamer, Run
 from bench.chaos.verdict import Arrival, Stretch
 from edge.mqtt.packets import Publish, Subscription
@@ -38,6 +40,8 @@ class Publisher:
     ) -> None:
         """Make one; it counts its messages in `published`, by topic."""
         self.plan = plan
+        self.exchanges: dict[tuple[str, int], Exchange] = {}
+        """By topic and number."""
         self.refused = 0
         """Messages that were acknowledged with a reason code that says no."""
         self.roamer = Roamer(run, plan.name, plan.version, choice, is_persistent=True, habits=_PUBLISHERS)
@@ -77,14 +81,15 @@ class Publisher:
             return False
         self._published[topic] = number + 1
         self._under_way.add(done)
-        done.add_done_callback(self._completed)
+        done.add_done_callback(partial(self._completed, topic, number, self._run.now()))
         return True
 
     def stop(self) -> None:
         """Publish nothing more."""
         self._stopping.set()
 
-    def _completed(self, done: asyncio.Future[int]) -> None:
+    def _completed(self, topic: str, number: int, sent_at: float, done: asyncio.Future[int]) -> None:
+        self.exchanges[topic, number] = sent_at, self._run.now()
         self._run.moves += 1
         self._under_way.discard(done)
         if done.cancelled() or done.exception() or done.result() not in _TAKEN:

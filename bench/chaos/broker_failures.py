@@ -1,0 +1,133 @@
+"""A run in which each of three Kafka brokers fails in turn, and MQTT clients must notice nothing but a delay."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import math
+import signal
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from admin.demo.client import Client
+from admin.stack.embedded import Stack
+from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Struck
+from bench.chaos.plan import V5, WILLS, Options
+from bench.chaos.recovery import Delivery, Exchange, measure_recovery
+from bench.chaos.run import Chaos, Outcome, Tell
+from bench.secured_kafka import BROKERS, SecuredKafka
+from edge.mqtt.packets import Connect, Subscription
+
+BrokerFault = tuple[int, str, float]
+"""The broker, the kind of fault, and the seconds for which the broker stays away."""
+
+ALL_FAULTS: Sequence[BrokerFault] = [
+    (broker, kind, seconds)
+    for kind, seconds in ((TERMINATE, 15.0), (KILL, 25.0), (STOP, 100.0))
+    for broker in BROKERS
+]
+_WARM_UP = 20.0  # seconds of traffic before the first fault
+_CALM = 5.0  # seconds between faults
+_PROBE_INTERVAL = 0.1
+_PROBE_TOPICS = 16  # enough to reach every partition
+
+
+class BrokerFailures(Chaos):
+    """Clients stay connected and have wills; any disconnect, will, duplicate or restart fails the run."""
+
+    def __init__(
+        self,
+        stack: Stack,
+        options: Options,
+        tell: Tell,
+        cluster: SecuredKafka,
+        faults: Sequence[BrokerFault] = ALL_FAULTS,
+    ) -> None:
+        super().__init__(stack, replace(options, is_roaming=False), tell)
+        self._cluster, self._planned = cluster, faults
+        self._probes: list[Exchange] = []
+
+    async def _strike(self) -> None:
+        address = self._stack.mqtt[0]
+        witness = await Client.connect(
+            address.host,
+            address.port,
+            Connect("witness", V5),
+            lambda will: self._complaints.append(f"false will on {will.topic} at {self._run.now():.1f} s"),
+        )
+        await witness.subscribe(Subscription(f"{WILLS}/#", 1))
+        probing = asyncio.create_task(self._probe(witness))
+        try:
+            await asyncio.sleep(_WARM_UP)
+            for fault in self._planned:
+                await self._fail(*fault)
+                await asyncio.sleep(_CALM)
+        finally:
+            probing.cancel()
+            if witness.ended.done():
+                self._complaints.append("the witness was disconnected")
+            witness.drop()
+        self._complaints += [
+            f"{roamer.name} was disconnected at {visit.ended_at:.1f} s"
+            for roamer in self._roamers
+            for visit in roamer.visits
+            if visit.end.startswith("ended by the gateway")
+        ]
+
+    async def _fail(self, broker: int, kind: str, seconds: float) -> None:
+        cluster = self._cluster
+        await asyncio.to_thread(
+            cluster.elect_preferred_leaders
+        )  # a broker that leads nothing would not be missed
+        at = self._run.now()
+        self._tell(f"{at:6.1f} s  {kind} kafka{broker}")
+        if kind == STOP:
+            cluster.signal(broker, signal.SIGSTOP)
+            await asyncio.sleep(seconds)
+            cluster.signal(broker, signal.SIGCONT)
+        else:
+            await asyncio.to_thread(cluster.kill if kind == KILL else cluster.stop, broker)
+            await asyncio.sleep(seconds)
+            await asyncio.to_thread(cluster.start, broker)
+        await asyncio.to_thread(cluster.wait_in_sync)
+        self._faults.struck.append(Struck(Fault(f"kafka{broker}", kind), at, self._run.now() - at))
+
+    async def _probe(self, witness: Client) -> None:
+        def publish(topic: str) -> None:
+            sent_at = self._run.now()
+            witness.publish(topic, qos=1).add_done_callback(
+                lambda done: done.exception() or self._probes.append((sent_at, self._run.now()))
+            )
+
+        for number in itertools.cycle(range(_PROBE_TOPICS)):
+            publish(f"probe/{number}")
+            await asyncio.sleep(_PROBE_INTERVAL)
+
+    def _outcome(self) -> Outcome:
+        outcome, deliveries = super()._outcome(), list(self._deliveries())
+        # Messages sent just before a fault are the ones that it holds up longest.
+        periods = itertools.pairwise([*(struck.at - _CALM for struck in outcome.struck), math.inf])
+        struck = [
+            replace(one, recovery=measure_recovery(self._probes, deliveries, *period))
+            for one, period in zip(outcome.struck, periods, strict=True)
+        ]
+        complaints = [
+            *outcome.complaints,
+            *(f"{part} exited {count} times" for part, count in outcome.restarts_unasked.items()),
+            *(
+                f"{verdict.name} got {verdict.again} duplicates"
+                for verdict in outcome.verdicts
+                if verdict.again
+            ),
+        ]
+        return replace(outcome, struck=struck, complaints=complaints)
+
+    def _deliveries(self) -> Iterator[Delivery]:
+        exchanges = {
+            key: times for publisher in self._publishers for key, times in publisher.exchanges.items()
+        }
+        for subscriber in self._subscribers:
+            for stretch in subscriber.stretches:
+                for arrival in stretch.arrivals:
+                    if times := exchanges.get((arrival.topic, arrival.number)):
+                        yield Delivery(subscriber.plan.name, *times, arrival.at)
