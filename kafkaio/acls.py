@@ -5,9 +5,11 @@ Only an explicit denial counts as missing: a check that times out proves nothing
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterator
+from contextlib import closing, suppress
 
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicCollection
+from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclBinding,
     AclOperation,
@@ -17,7 +19,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
-from kafkaio.clients import READER_GROUP, new_transactional_producer
+from kafkaio.clients import READER_GROUP, new_consumer, new_transactional_producer
 from kafkaio.connection import KafkaConnection
 
 _TIMEOUT = 3.0  # seconds; a broker denies at once
@@ -59,20 +61,19 @@ def missing_topic_acls(admin: AdminClient, read: Collection[str], write: Collect
                 yield f"{operation.name.title()} on topic {topic}"
 
 
-def missing_group_acls(admin: AdminClient, groups: Collection[str]) -> Iterator[str]:
+def missing_group_acls(connection: KafkaConnection, groups: Collection[str]) -> Iterator[str]:
     """The groups that the principal may not even describe."""
-    requests = {
-        group: admin.list_consumer_group_offsets(
-            [ConsumerGroupTopicPartitions(group)], request_timeout=_TIMEOUT
-        )[group]
-        for group in groups
-    }
-    for group, request in requests.items():
-        error = request.exception()
-        if (
-            isinstance(error, KafkaException)
-            and error.args[0].code() == KafkaError.GROUP_AUTHORIZATION_FAILED
-        ):
+    # Not the admin client: its group requests crash the process while a coordinator is being elected (librdkafka 2.16).
+    consumers = {group: new_consumer(connection, {"group.id": group}) for group in groups}
+    deadline = time.monotonic() + _TIMEOUT
+    for group, consumer in consumers.items():
+        with closing(consumer):
+            with suppress(
+                KafkaException
+            ):  # only waits for the coordinator lookup, whose denial `poll` reports
+                consumer.committed([TopicPartition(group, 0)], max(deadline - time.monotonic(), 0.01))
+            errors = [message.error() for message in consumer.consume(10, 0)]
+        if any(error and error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED for error in errors):
             yield f"{'Describe' if group == READER_GROUP else 'Read'} on group {group}"
 
 

@@ -58,7 +58,7 @@ def check_access(
         return False
     missing = list(missing_topic_acls(admin, read, write))
     if connection.login or connection.tls:  # these take a while on a new cluster, and need a principal
-        missing += missing_group_acls(admin, [*groups, READER_GROUP] if read else groups)
+        missing += missing_group_acls(connection, [*groups, READER_GROUP] if read else groups)
         missing += missing_transaction_acls(connection, transactional_ids)
     if missing:
         more = f" and {len(missing) - _ACLS_SHOWN} more" if len(missing) > _ACLS_SHOWN else ""
