@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import socket
 import ssl
 import tempfile
@@ -15,6 +16,9 @@ from kafkaio.connection import Kafka, KafkaConnection, resolve
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.oauth import fetch_token
 from kafkaio.security import OAuthLogin, PasswordLogin, Tls
+
+# At debug level it logs every request, including the password or token of a login.
+logging.getLogger("kafka.protocol.parser").setLevel(logging.INFO)
 
 
 def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
