@@ -38,6 +38,7 @@ class TopicAdministration:
         self.admin = admin
         self.overrides = overrides
 
+    @admin_errors()
     def states(self, names: KafkaTopics) -> dict[str, TopicState]:
         """All topics under the prefix.
 
@@ -52,6 +53,7 @@ class TopicAdministration:
                 )
         return found
 
+    @admin_errors()
     def existing(self, names: Iterable[str] | None = None, prefix: str = "") -> list[KafkaTopic]:
         """Return the topics that exist, with the settings that differ from the cluster's defaults, by name.
 
@@ -62,6 +64,7 @@ class TopicAdministration:
         found = self.admin.describe(self.admin.names(prefix) if names is None else set(names))
         return [state.topic for state in found.values() if state.name.startswith(prefix)]
 
+    @admin_errors()
     def create(self, topics: Sequence[KafkaTopic], replication_factor: int = AUTOMATIC) -> list[str]:
         """Create the missing topics of one prefix, and wait until they can be used. Return their names."""
         present = set(self.admin.names())
@@ -92,6 +95,7 @@ class TopicAdministration:
         is_unsafe = replication >= SAFE_REPLICATION and in_sync < SAFE_IN_SYNC
         return replication, {MIN_IN_SYNC: str(SAFE_IN_SYNC)} if is_unsafe else {}
 
+    @admin_errors()
     def remove(self, name: str) -> bool:
         """Delete a topic; False if there is none."""
         return bool(self.admin.delete([name]))

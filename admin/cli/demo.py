@@ -21,6 +21,7 @@ from admin.cli.kafka_options import (
     topic_names,
     topic_overrides,
 )
+from admin.demo.readings import Reading, first_readings
 from admin.demo.topics import random_prefix, temporary_topics
 from admin.errors import AdminError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
@@ -55,6 +56,7 @@ def demo(
     overrides = topic_overrides(topic_config)
     prefix = topic_names(random_prefix(topic_prefix)).prefix
     connection = existing_cluster(kafka, kafka_config)
+    readings = first_readings(messages)  # Before anything starts: the demo extra may be missing.
     for number in (signal.SIGTERM, signal.SIGHUP):  # Clean up as after Ctrl-C.
         signal.signal(number, signal.default_int_handler)
     with temporary_topics(connection, prefix, tell) if connection else nullcontext():
@@ -66,15 +68,15 @@ def demo(
             topic_prefix=prefix if connection else DEFAULT_PREFIX,
             topic_overrides=overrides,
         )
-        _run_on_new_stack(messages, rate, options)
+        _run_on_new_stack(readings, rate, options)
 
 
-def _run_on_new_stack(messages: int, rate: int, options: StackOptions) -> None:
+def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions) -> None:
     """Run the demo, then delete the data folder unless it failed."""
     data, keep = options.data, False
     try:
         with embedded_stack(options, tell) as stack:
-            keep = not _run(messages, rate, stack)
+            keep = not _run(readings, rate, stack)
     except (AdminError, OSError) as error:
         keep = (data / "logs").exists()
         raise error if isinstance(error, AdminError) else AdminError(f"The demo failed: {error}.") from error
@@ -87,15 +89,13 @@ def _run_on_new_stack(messages: int, rate: int, options: StackOptions) -> None:
         raise typer.Exit(1)
 
 
-def _run(messages: int, rate: int, stack: Stack) -> bool:
+def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     """Replay and report; whether everything held."""
     # Here, not at the top: help and the other sub-commands need none of it.
-    from admin.demo.readings import first_readings
     from admin.demo.replay import Journey, deliveries_of, replay
     from admin.demo.report import closing_line, closing_table, shown_progress
     from admin.demo.traveller import Stage
 
-    readings = first_readings(messages)
     gw1, gw2, gw3 = stack.mqtt
     out.print(
         f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} a second:"
@@ -103,7 +103,7 @@ def _run(messages: int, rate: int, stack: Stack) -> bool:
     )
 
     def after(tenths: int) -> int:
-        return messages * tenths // 10
+        return len(readings) * tenths // 10
 
     def tell_story(told: str) -> None:
         out.print(told, style="bold")

@@ -1,9 +1,11 @@
 """Topic creation and lookup."""
 
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
 from typer.main import get_command
 
 from admin.cli.main import app
@@ -60,3 +62,15 @@ def test_later_topics_inherit_min_in_sync_and_follow_the_overrides(kafka, unique
         "segment.ms": "600000",
         "max.message.bytes": "3145728",
     }
+
+
+def test_creation_is_retried_with_the_replication_of_the_publishes(brokers, monkeypatch):
+    """The mock brokers have no controller, so only the metadata is real."""
+    brokers.create("tbmq.msg.all")
+    create = Mock(side_effect=[KafkaException(KafkaError(KafkaError._TIMED_OUT)), {}])
+    monkeypatch.setattr(AdminClient, "create_topics", create)
+    monkeypatch.setattr(AdminClient, "describe_configs", Mock(return_value={}))
+    create_topics(brokers.bootstrap, KafkaTopics().of_node("gw3"))
+    assert [[new.replication_factor for new in call.args[0]] for call in create.call_args_list] == [
+        [3] * 4
+    ] * 2
