@@ -7,6 +7,7 @@ Pure data. A probe goes through every partition of `tbmq.msg.all`, and each is a
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Container
 
 from contracts.probe_record import ProbeAnswer
 
@@ -16,6 +17,7 @@ _MOST_OUTSTANDING = (
 _LATENCIES = (
     100  # of the last probes: minutes where subscriptions come and go, a quarter of an hour where not
 )
+_RETIRE_SECONDS = 5.0  # two running generations can find a new partition leader a few seconds apart
 
 
 class RouterView:
@@ -27,7 +29,8 @@ class RouterView:
         self._sent: dict[int, float] = {}  # probe -> when it was sent
         # (generation, source, table partition) -> version
         self._versions: dict[tuple[int, int, int], int] = {}
-        self._newest: dict[int, int] = {}  # generation -> the newest probe that it answered
+        # generation -> since when it has been silent while another answers; None if it is not
+        self._generations: dict[int, float | None] = {}
         # probe -> generation -> the (source, table partition)s that it answered for
         self._answered: dict[int, dict[int, set[tuple[int, int]]]] = {}
         self._written: dict[int, int] = {}  # source partition -> offset of the newest probe there
@@ -68,7 +71,7 @@ class RouterView:
     @property
     def versions(self) -> tuple[int, ...]:
         """`version` of each table partition; empty while none has answered."""
-        return tuple(map(self.version, self._tables)) if self._newest else ()
+        return tuple(map(self.version, self._tables)) if self._generations else ()
 
     def written(self, partition: int, offset: int) -> None:
         """A probe stands in Kafka."""
@@ -90,7 +93,7 @@ class RouterView:
         self._versions[place] = max(answer.table_version, self._versions.get(place, 0))
         source = answer.source_partition
         self._routed[source] = max(answer.source_offset, self._routed.get(source, 0))
-        self._newest[answer.generation] = max(answer.sequence, self._newest.get(answer.generation, 0))
+        self._generations[answer.generation] = None
         by_generation = self._answered.get(answer.sequence)
         if by_generation is None:
             return False  # of a probe that was complete before, or of an earlier life of this node
@@ -107,7 +110,7 @@ class RouterView:
                 self._answered[old],
             )  # a newer probe's answers say all that an older one's could
         self.waiting_since = next(iter(self._sent.values()), None)
-        self._retire(answer.sequence)
+        self._retire(by_generation, at)
         return True
 
     def version(self, table_partition: int) -> int:
@@ -115,16 +118,20 @@ class RouterView:
         return min(
             (
                 self._versions.get((generation, source, table_partition), 0)
-                for generation in self._newest
+                for generation in self._generations
                 for source in self._sources
             ),
             default=0,
         )
 
-    def _retire(self, sequence: int) -> None:
-        # One generation has answered this probe in full; those that have not answered it at all have been stopped. The
-        # numbers say nothing about age: a router that is started anew counts anew.
-        for generation in [g for g, newest in self._newest.items() if newest < sequence]:
-            del self._newest[generation]
-            for place in [place for place in self._versions if place[0] == generation]:
-                del self._versions[place]
+    def _retire(self, answering: Container[int], now: float) -> None:
+        """Forget generations that have stopped. One that only answers later still needs its pending routes (I2)."""
+        for generation, silent_since in list(self._generations.items()):
+            if generation in answering:
+                continue
+            if silent_since is None:
+                self._generations[generation] = now
+            elif now - silent_since >= _RETIRE_SECONDS:
+                del self._generations[generation]
+                for place in [place for place in self._versions if place[0] == generation]:
+                    del self._versions[place]

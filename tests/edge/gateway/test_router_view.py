@@ -49,7 +49,20 @@ def test_an_older_generation_holds_the_version_back_while_it_answers() -> None:
     assert view.version(0) == 5
     view.sent(3, 0)
     view.answered(answer(3, 0, 0, 9, generation=1), 1)
+    view.sent(4, 9)
+    view.answered(answer(4, 0, 0, 9, generation=1), 10)
     assert view.version(0) == 9
+
+
+def test_an_older_generation_that_answers_second_still_holds_the_version_back():
+    view = RouterView(1, 1)
+    view.answered(answer(0, 0, 0, 5, generation=1), 0)
+    for sequence in range(1, 4):
+        at = 10 * sequence
+        view.sent(sequence, at)
+        assert view.answered(answer(sequence, 0, 0, 9, generation=2), at)
+        assert view.version(0) == 5
+        view.answered(answer(sequence, 0, 0, 5, generation=1), at)
 
 
 def test_a_router_that_starts_anew_counts_its_generations_anew() -> None:
@@ -58,6 +71,8 @@ def test_a_router_that_starts_anew_counts_its_generations_anew() -> None:
     view.answered(answer(1, 0, 0, 5, generation=7), 1)
     view.sent(2, 0)
     view.answered(answer(2, 0, 0, 9, generation=2), 1)
+    view.sent(3, 9)
+    view.answered(answer(3, 0, 0, 9, generation=2), 10)
     assert view.version(0) == 9
 
 
