@@ -1,12 +1,11 @@
-"""What Spark keeps in a query's checkpoint, read as its query is over: which file of it is damaged, if one is.
-
-Spark says of some damage only what it has stumbled upon, not where. A file that it passes over is no business of this.
-"""
+"""Reads a query's Spark checkpoint: its committed offsets, and which file is damaged when Spark does not say."""
 
 from __future__ import annotations
 
 import json
 from pathlib import Path
+
+from routing.errors import CheckpointError
 
 _VERSION = "v1"
 """The first line of each file of a log."""
@@ -14,6 +13,30 @@ _NOTHING = "-"
 """What stands for a source that has given nothing yet."""
 _LOGS = {"offsets": 2, "commits": 1}
 """By log, how many lines of JSON an entry has at least: what the batch was planned with, and each source's offsets."""
+
+
+def committed_offsets(checkpoint: Path, topic: str) -> dict[int, int]:
+    """The end offsets of the last committed batch, by partition; empty before the first commit.
+
+    Raises:
+        CheckpointError: They cannot be read, or are those of another topic.
+    """
+    if not (commits := _entries(checkpoint / "commits")):
+        return {}
+    file = checkpoint / "offsets" / str(commits[-1])
+    try:
+        offsets = json.loads(_text(file).splitlines()[-1])[topic]
+        return {int(partition): int(offset) for partition, offset in offsets.items()}
+    except (ValueError, LookupError, TypeError, AttributeError):
+        raise damage_error(checkpoint, file, f"it has no offsets of {topic}") from None
+
+
+def damage_error(checkpoint: Path, file: Path | str, cause: str) -> CheckpointError:
+    """The error for an unusable file in a query's checkpoint."""
+    return CheckpointError(
+        f"the checkpoint file {file} is damaged or missing ({cause}): restore it from a backup, "
+        f"or remove {checkpoint} to route again from the start of that generation"
+    )
 
 
 def damaged_file(checkpoint: Path) -> Path | None:
@@ -26,7 +49,7 @@ def damaged_file(checkpoint: Path) -> Path | None:
     if metadata.exists() and not _are_objects([_text(metadata)]):
         return metadata
     for name, lines in _LOGS.items():
-        entries = sorted(int(path.name) for path in (checkpoint / name).glob("[0-9]*") if path.name.isdigit())
+        entries = _entries(checkpoint / name)
         if entries and not _is_entry(checkpoint / name / str(entries[-1]), lines):
             return checkpoint / name / str(entries[-1])
         # The newest batch may have to be made again, and it begins where the one before it ends.
@@ -35,6 +58,10 @@ def damaged_file(checkpoint: Path) -> Path | None:
             if not _is_entry(before, lines):
                 return before
     return None
+
+
+def _entries(log: Path) -> list[int]:
+    return sorted(int(path.name) for path in log.glob("[0-9]*") if path.name.isdigit())
 
 
 def _is_entry(file: Path, lines: int) -> bool:

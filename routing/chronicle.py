@@ -28,7 +28,9 @@ class Chronicle:
     generation_started_at_ms: int = 0
     rollovers: int = 0
     postponed_rollovers: int = 0
-    """Since the generation was behind, or there was no gateway."""
+    """Because the generation was behind, there was no gateway, or the successor failed."""
+    failed_rollovers: int = 0
+    """Since the last one that succeeded."""
     last_rollover_ms: int | None = None
     """How long the last one took, from the first marker until the former generation had ended."""
     restarts: int = 0
@@ -56,12 +58,18 @@ class Chronicle:
         self._rollover_began_at = time.monotonic()
         self.enter(ROLLING_OVER)
 
+    def rollover_failed(self, why: str) -> None:
+        """The successor could not be started, or did not catch up."""
+        self.failed_rollovers += 1
+        self.last_failure = why
+
     def rollover_ended(self, routed: Mapping[int, int] | None) -> None:
         """It has, beginning at these offsets; None: it could not."""
         if routed is None:
             self.postponed_rollovers += 1
         else:
             self.rollovers += 1
+            self.failed_rollovers = 0
             self.last_rollover_ms = round(1000 * (time.monotonic() - self._rollover_began_at))
             self.routed = routed
         self.enter(RUNNING)

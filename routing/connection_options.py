@@ -43,5 +43,6 @@ def load_connection(options: Mapping[str, str], source: str, topic: str) -> Kafk
             f"{source} needs the option 'kafka' (HOST:PORT) or 'kafka_config' (client properties)"
         )
     connection = KafkaConnection.load(bootstrap, config_file)
-    check_access(connection, read=[topic])
+    if options.get("check_access") != "false":
+        check_access(connection, read=[topic])
     return connection

@@ -8,6 +8,7 @@ RoutingError
 ├── ChangeError         a change to the table, for a what-if, is none
 ├── ReplayError         a replay's options don't fit together, or not what it began with
 ├── CheckpointError     the checkpoint is damaged or not writable; names the file
+├── QueryError          a query stalled or became obsolete; the supervisor replaces it
 ├── RouterFailedError   the query failed again and again
 └── HooksError          the hooks' configuration, or a hook, is wrong; names the file and what to change
 """
@@ -42,7 +43,11 @@ class ReplayError(RoutingError):
 
 
 class CheckpointError(RoutingError):
-    """The checkpoint is damaged or cannot be written."""
+    """The checkpoint is damaged, cannot be written, or does not match Kafka."""
+
+
+class QueryError(RoutingError):
+    """A query stalled or became obsolete."""
 
 
 class RouterFailedError(RoutingError):

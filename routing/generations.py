@@ -19,6 +19,11 @@ while the one before it still runs.
 Nothing is lost: before S, n has written all; from S on, n+1 writes all. Nothing comes out of order: for one source
 partition and filter, n+1 writes in order from S, and what n writes before S stands in the log already. Nothing comes
 twice: see 4. A fresh route that n does not know is carried in-band as long as n answers probes.
+
+If n+1 fails before step 5, n continues, and a later rollover starts n+2 from a new proof by n.
+
+An unavailable target topic cannot be proven. Generations skip it and pass on its last proven offsets (`paused`). When
+it returns, the next generation starts at those offsets and, up to S, writes to that topic only (`resumed`).
 """
 
 from __future__ import annotations
@@ -27,10 +32,13 @@ import json
 import os
 import shutil
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from routing.errors import CheckpointError
+
+SourceOffsets = dict[int, int]
+"""Offsets by partition of `tbmq.msg.all`."""
 
 _FILE = "generation.json"
 _QUARANTINE_FILE = "quarantine.json"
@@ -42,13 +50,34 @@ class Generation:
 
     number: int
     """Counts from 1, over all starts of the job on one checkpoint."""
-    offsets: dict[int, int] | None
-    """Where it begins, by partition of `tbmq.msg.all`; None: at the beginning of all. Its checkpoint, if there is one,
-    knows better."""
+    offsets: SourceOffsets | None
+    """All before these is routed, except to the topics below; None: nothing is. Its checkpoint may be further."""
+    paused: dict[str, SourceOffsets] = field(default_factory=dict)
+    """The unavailable topics that it skips, each with the start of its backlog."""
+    resumed: dict[str, SourceOffsets] = field(default_factory=dict)
+    """The topics whose backlog it routes, likewise."""
+    topic_id: str | None = None
+    """Kafka's id of the `tbmq.msg.all` that the offsets refer to."""
 
-    def succeed(self, offsets: dict[int, int]) -> Generation:
-        """The next one."""
-        return Generation(self.number + 1, offsets)
+    @property
+    def starts(self) -> SourceOffsets | None:
+        """Where its query starts reading; None: at the start of the log."""
+        if self.offsets is None:
+            return None
+        positions = [self.offsets, *self.resumed.values()]
+        return {number: min(position[number] for position in positions) for number in self.offsets}
+
+    def advance(self, written: SourceOffsets) -> Generation:
+        """What is left of it once its query has written everything before these offsets."""
+        if not written:
+            return self
+
+        def after(position: SourceOffsets) -> SourceOffsets:
+            return position | {number: max(at, position.get(number, at)) for number, at in written.items()}
+
+        offsets = after(self.offsets or {})
+        resumed = {name: after(at) for name, at in self.resumed.items() if after(at) != offsets}
+        return replace(self, offsets=offsets, resumed=resumed)
 
 
 FIRST = Generation(1, None)
@@ -74,7 +103,10 @@ class GenerationFolder:
             offsets = found["offsets"]
             return Generation(
                 int(found["number"]),
-                None if offsets is None else {int(partition): int(at) for partition, at in offsets.items()},
+                None if offsets is None else _offsets(offsets),
+                {name: _offsets(at) for name, at in found.get("paused", {}).items()},
+                {name: _offsets(at) for name, at in found.get("resumed", {}).items()},
+                found.get("topic_id"),
             )
         except FileNotFoundError:
             return FIRST
@@ -90,7 +122,7 @@ class GenerationFolder:
         Raises:
             CheckpointError: It cannot be written.
         """
-        self._write(_FILE, {"number": generation.number, "offsets": generation.offsets})
+        self._write(_FILE, asdict(generation))
 
     def quarantine(self) -> frozenset[str]:
         """The Kafka topics that were missing when the job last ran; none where that cannot be read."""
@@ -131,3 +163,7 @@ class GenerationFolder:
         for folder in Path(self.path).glob("[0-9]*"):
             if folder.name.isdigit() and int(folder.name) < before.number:
                 shutil.rmtree(folder, ignore_errors=True)
+
+
+def _offsets(stored: dict[str, int]) -> SourceOffsets:
+    return {int(partition): int(offset) for partition, offset in stored.items()}

@@ -34,10 +34,11 @@ from routing.generations import GenerationFolder
 from routing.hooks.hooks import Hooks
 from routing.observed import observed
 from routing.pipeline import route
+from routing.planning import QueryPlan
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
-from routing.supervision import QueryPlan, Supervisor
-from routing.telling import Telling, describe
+from routing.supervision import Supervisor
+from routing.transforms.routed import Backlog
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 
@@ -48,7 +49,9 @@ SHORTEST_BATCH_SECONDS = 5
 """Spark's own limit for a real-time batch."""
 
 BATCHES_PER_GENERATION = 5
-"""How many times a rollover is tried before Spark's own, with its pause, commits and reads the table anew."""
+"""Without a rollover for this many intervals, Spark ends the batch itself: it pauses, commits and reloads the table."""
+SHORTEST_GENERATION_BATCH_SECONDS = 120
+"""Keeps that pause out of a broker failover, which postpones rollovers and makes the pause much longer."""
 
 
 @dataclass(frozen=True)
@@ -73,8 +76,9 @@ class Settings:
     @property
     def real_time_seconds(self) -> int:
         """How long Spark is to make a batch."""
-        # A generation is one batch. It ends by itself only when the rollover was not possible several times.
-        return self.batch_seconds * (BATCHES_PER_GENERATION if self.rollover_seconds else 1)
+        if self.rollover_seconds is None:
+            return self.batch_seconds
+        return max(self.batch_seconds * BATCHES_PER_GENERATION, SHORTEST_GENERATION_BATCH_SECONDS)
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
@@ -155,16 +159,18 @@ def start_query(
     spark: SparkSession, settings: Settings, plan: QueryPlan, hooks: Hooks | None = None
 ) -> StreamingQuery:
     """Start a generation's query; it goes on from its checkpoint if it has one."""
+    generation = plan.generation
     publishes = stream_publishes(
         spark,
         settings.kafka,
         settings.topics,
         bounded=settings.trigger != "realtime",
-        offsets=plan.generation.offsets,
+        offsets=generation.starts,
     )
     routes = (
         spark.read.format(MqttRoutes.name())
         .options(**connection_options(settings.kafka))
+        .option("check_access", "false")
         .option("topic_prefix", settings.topics.prefix)
         .option("snapshot_dir", str(settings.snapshot_dir))
         .option("shapes", join_shapes(plan.shapes))
@@ -175,14 +181,16 @@ def start_query(
         routes,
         sorted(plan.shapes, key=lambda shape: shape.text),
         settings.topics,
-        plan.generation.number,
-        plan.quarantine,
+        generation.number,
+        plan.quarantine.union(generation.paused),
         plan.exact_guard,
         hooks,
+        Backlog(generation.resumed, generation.offsets or {}) if generation.resumed else None,
     )
-    checkpoint = GenerationFolder(settings.checkpoint).checkpoint(plan.generation)
+    checkpoint = GenerationFolder(settings.checkpoint).checkpoint(generation)
     # As a URI: a cluster's default file system may be another than the one that is mounted here.
     writer = write_records(records, settings.kafka, Path(checkpoint).absolute().as_uri())
+    writer = writer.option("kafka.client.id", plan.producer_id)
     match settings.trigger:
         case "realtime":
             writer = writer.trigger(realTime=f"{settings.real_time_seconds} seconds")  # type: ignore[call-overload]
@@ -231,19 +239,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
     )
-    telling = Telling(
-        settings.kafka,
-        settings.topics.states,
-        describe(supervisor, settings.trigger),
-        supervisor.chronicle.changed,
-    )
-    # What only works off what is there (available-now) may run beside the router, which is what is to be told of.
-    if settings.trigger != "available-now":
-        telling.start()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
-        with observed(supervisor, settings.telemetry.listen):
+        with observed(supervisor, settings.trigger, settings.telemetry.listen):
             supervisor.run()
     except (RoutingError, KafkaIOError) as error:
         _say(sys.stderr, f"The router has stopped: {error}")
@@ -259,7 +258,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 1
     finally:
-        telling.stop()
         with contextlib.suppress(Py4JError, ConnectionError, EOFError):
             spark.stop()
     return 0

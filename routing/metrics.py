@@ -31,7 +31,7 @@ class RouterMetrics:
         )
         self._rollovers = Counter(
             "sluicemq_router_rollovers",
-            "Rollovers to a next generation: done, or put off since this one was behind or had no gateway.",
+            "Rollovers to a next generation: done, or deferred (behind, no gateway, or the successor failed).",
             ["outcome"],
             registry=registry,
         )
@@ -56,7 +56,9 @@ class RouterMetrics:
         self.quarantines = _counter(
             registry, "quarantines", "Kafka topics put in quarantine since they were missing."
         )
-        self.quarantined = _gauge(registry, "quarantined_topics", "Kafka topics in quarantine now.")
+        self.quarantined = _gauge(
+            registry, "quarantined_topics", "Kafka topics that are skipped now: missing or unavailable."
+        )
         self.missing = _gauge(
             registry, "missing_topics", "Kafka topics that routes lead to, and that are missing."
         )

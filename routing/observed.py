@@ -1,36 +1,55 @@
-"""The router under observation: its metrics and health over HTTP, from the driver."""
+"""What runs beside the supervisor in the driver: metrics, probes, the watchdog and the state record."""
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
-from routing.checks import QueryCheck, RoutingCheck
+from routing.checks import liveness_checks, readiness_checks, reported_checks
+from routing.chronicle import FAILED
 from routing.metrics import PREFIX, last_progress
-from routing.passage import Passage
 from routing.supervision import Supervisor
+from routing.telling import Telling, describe
+from routing.watchdog import Watchdog
 from telemetry.addresses import Address
-from telemetry.health import Asked, Check
+from telemetry.health import Health
 from telemetry.last_batch import LastBatchCollector
 from telemetry.server import serving
 
-_FRESH_SECONDS = 5.0
-"""Each answer costs a record for each partition, and a Kafka client that reads the answers."""
 
-
-def observed(supervisor: Supervisor, address: Address | None) -> AbstractContextManager[None]:
-    """Serve metrics and health while the block runs, where there is an address.
+@contextmanager
+def observed(supervisor: Supervisor, trigger: str, address: Address | None) -> Iterator[None]:
+    """Monitor the router for the length of the block, and serve HTTP if there is an address.
 
     Raises:
-        OSError: It can't be listened on; it stands in `filename`.
+        OSError: The address, given in `filename`, cannot be bound.
     """
 
-    def passage() -> Passage:
-        return Passage(supervisor.kafka, supervisor.topics, lambda: False)
+    def give_up(reason: str) -> None:
+        try:
+            supervisor.chronicle.last_failure = reason
+            supervisor.chronicle.enter(FAILED)
+            reporter.stop()
+            sys.stderr.write(f"The router has stopped: {reason}\n")
+            sys.stderr.flush()
+        finally:
+            os._exit(1)  # the main thread may be blocked in the JVM
 
-    checks: dict[str, Check] = {
-        "query": QueryCheck(lambda: supervisor.query),
-        "routing": Asked(RoutingCheck(passage, lambda: supervisor.in_charge), fresh=_FRESH_SECONDS),
-    }
+    watchdog = Watchdog(supervisor, give_up)
+    state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)))
+    reporter = Telling(supervisor.kafka, supervisor.topics.states, state, supervisor.chronicle.changed)
     registry = supervisor.metrics.registry
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
-    return serving(registry, address, checks)
+    ready = readiness_checks(supervisor, watchdog)
+    with ExitStack() as stack:
+        if trigger == "available-now":
+            # It routes no new marker, and must not overwrite the state of a router that runs beside it.
+            del ready["routing"]
+        else:
+            reporter.start()
+            stack.callback(reporter.stop)
+            stack.enter_context(watchdog.running())
+        stack.enter_context(serving(registry, address, ready, live=liveness_checks(watchdog)))
+        yield

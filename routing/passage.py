@@ -34,16 +34,21 @@ from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.routed_record import decode_route
-from kafkaio import Consumer, Kafka, KafkaException, Message, Producer, TopicPartition
+from kafkaio import Kafka, KafkaError, KafkaException, Message, TopicPartition
+from kafkaio.batches import poll_batch
 from kafkaio.clients import new_consumer, new_producer
-from routing.errors import RouteTableError
-from routing.routes.kafka import SECONDS_TO_ANSWER, RouteLog
+from kafkaio.offsets import Offsets
+from routing.target_watch import is_target
 
 SEQUENCE = 0
 """The number of a marker; gateways count their own probes from 1."""
 _POLL_SECONDS = 0.1
-_LATEST = -1
-"""As a time: what Kafka takes for its latest."""
+_PRODUCER = {"enable.idempotence": False, "message.timeout.ms": 10_000}
+_CONSUMER = {
+    "auto.offset.reset": "latest",
+    "isolation.level": "read_uncommitted",  # a dispatcher's open transaction must not hold answers back
+    "fetch.wait.max.ms": 10,  # a new assignment waits for the fetch in flight
+}
 _APPLICATIONS_PER_MARKER = 1_000
 """One marker does for so many: its in-band routes then take some 60 KiB, far below what `tbmq.msg.all` takes."""
 _UNKNOWN_PER_MARKER = 10
@@ -75,14 +80,21 @@ class Passage:
     topics: KafkaTopics
     cancelled: Callable[[], bool]
     """Asked while waiting; true ends it."""
-    quarantine: Collection[str] = ()
+    skipped: Collection[str] = ()
     """Kafka topics that the generation does not write to, so nothing is to be proved of them."""
     known_until: dict[str, float] = field(default_factory=dict)
     """Kafka topics that the router's producers know, and until when they surely do; grows by what is learned."""
-    _producer: Producer = field(init=False)
 
     def __post_init__(self) -> None:
-        self._producer = new_producer(self.bootstrap, {"enable.idempotence": False})
+        self._offsets = Offsets(self.bootstrap, committed=False, is_cancelled=self.cancelled)
+        self._producer = new_producer(self.bootstrap, _PRODUCER)
+        self._consumer = new_consumer(self.bootstrap, _CONSUMER)
+
+    def close(self) -> None:
+        """Disconnect, and drop markers that were not sent."""
+        self._producer.purge(blocking=False)
+        self._consumer.close()
+        self._offsets.close()
 
     def passed(self, generation: int, seconds: float) -> dict[int, int] | None:
         """Offsets by source partition before which a generation has written everything.
@@ -106,41 +118,44 @@ class Passage:
             if late := self._targets() - targets:
                 self._introduce(late, generation, seconds)
                 self._prove(late, generation, seconds)
-        except (KafkaException, RouteTableError, _SilenceError):
+        except (KafkaException, _SilenceError):
             return None
         return offsets
 
     def is_live(self, generation: int, seconds: float) -> bool:
-        """Whether a generation answers what is written now, from all source partitions, within that time."""
+        """Whether a generation has caught up: as `probe`, but False if Kafka is unavailable."""
         try:
-            node = min(filter(self._is_node, self._targets()), default=None)
-            if node is None:
-                return False
-            self._prove({node}, generation, seconds)
-        except (KafkaException, RouteTableError, _SilenceError):
+            return self.probe(seconds, generation)
+        except KafkaException:
+            return False
+
+    def probe(self, seconds: float, generation: int | None = None) -> bool:
+        """Whether a generation, or any, answers a marker in each source partition in time; True without a gateway.
+
+        Raises:
+            KafkaException: Kafka is unavailable.
+        """
+        try:
+            if nodes := self._nodes():
+                self._prove({min(nodes)}, generation, seconds)
+        except _SilenceError:
             return False
         return True
 
     def has_node(self) -> bool:
-        """Whether there is a gateway's downlink, so that somebody could be answered.
+        """Whether there is a downlink for answers. Raises as `probe` does."""
+        return bool(self._nodes())
 
-        Raises:
-            RouteTableError: Kafka does not answer.
-        """
-        return any(map(self._is_node, self._targets()))
-
-    @property
-    def _logs(self) -> set[str]:
-        """The Kafka topics of several partitions, each of which answers."""
-        return {self.topics.persisted, self.topics.shares}
+    def output_size(self, others: Iterable[str]) -> int:
+        """The sum of the end offsets of all downlinks and of other targets. Raises as `probe` does."""
+        return sum(end.offset for end in self._ends(self._nodes() | self._targets().intersection(others)))
 
     def _targets(self) -> set[str]:
         """The Kafka topics that the generation writes to."""
-        # That Kafka does not tell must not pass for there being none: those that came late would go unproved.
-        existing = RouteLog(self.bootstrap, self.topics.subscriptions).existing_topics()
-        prefixes = (self.topics.downlink_prefix, self.topics.application_prefix)
-        targets = {name for name in existing if name.startswith(prefixes) or name in self._logs}
-        return targets - set(self.quarantine)
+        return {name for name in self._offsets.topics() if is_target(self.topics, name)} - set(self.skipped)
+
+    def _nodes(self) -> set[str]:
+        return set(filter(self._is_node, self._targets()))
 
     def _is_node(self, name: str) -> bool:
         return name.startswith(self.topics.downlink_prefix)
@@ -166,7 +181,7 @@ class Passage:
         rounds += [([some], others) for some in _divided(unknown, _PERHAPS_UNKNOWN_PER_MARKER) if others]
         self._answered(unknown, generation, seconds, rounds)
 
-    def _prove(self, targets: set[str], generation: int, seconds: float) -> dict[int, int]:
+    def _prove(self, targets: set[str], generation: int | None, seconds: float) -> dict[int, int]:
         """Offsets by source partition before which the generation has written all that is for these."""
         sources = self._sources()
         applications = set(filter(self._is_application, targets))
@@ -177,10 +192,10 @@ class Passage:
         return self._answered(targets, generation, seconds, rounds)
 
     def _sources(self) -> list[int]:
-        return list(range(RouteLog(self.bootstrap, self.topics.publishes).partitions()))
+        return list(range(self._offsets.partition_count(self.topics.publishes)))
 
     def _answered(
-        self, targets: set[str], generation: int, seconds: float, rounds: Iterable[Round]
+        self, targets: set[str], generation: int | None, seconds: float, rounds: Iterable[Round]
     ) -> dict[int, int]:
         """Send markers, those of a round when all of the one before are answered, so that messages go between them.
 
@@ -191,9 +206,9 @@ class Passage:
             _SilenceError: A round was not answered in so many seconds.
         """
         first: dict[int, int] = {}
-        consumer = self._consumer()
+        consumer = self._consumer
         try:
-            ends = self._ends(consumer, targets)
+            ends = self._ends(targets)
             partitions = Counter(end.topic for end in ends)
             for audiences, sources in rounds:
                 until = time.monotonic() + seconds
@@ -201,30 +216,20 @@ class Passage:
                 asked = set(itertools.chain.from_iterable(audiences))
                 consumer.assign([end for end in ends if end.topic in asked])
                 markers = self._send(audiences, sources, partitions, until)
-                self._hear(consumer, self._expected(markers, partitions), generation, until)
+                self._hear(self._expected(markers, partitions), generation, until)
                 for (audience, source), offset in markers.items():
                     first[source] = min(offset, first.get(source, offset))
                     self.known_until.update(dict.fromkeys(audience, time.monotonic() + _KNOWN_SECONDS))
         finally:
-            consumer.close()
+            consumer.unassign()
         return first
 
-    def _hear(self, consumer: Consumer, expected: set[Answer | None], generation: int, until: float) -> None:
+    def _hear(self, expected: set[Answer | None], generation: int | None, until: float) -> None:
         while expected:
             if time.monotonic() > until or self.cancelled():
                 raise _SilenceError
-            message = consumer.poll(_POLL_SECONDS)
-            if message is not None:
-                # Only what is there already: consume would wait until it has as many as asked for.
-                expected -= {
-                    self._answer(found, generation) for found in (message, *consumer.consume(1000, 0))
-                }
-
-    def _consumer(self) -> Consumer:
-        return new_consumer(
-            self.bootstrap,
-            {"auto.offset.reset": "latest", "isolation.level": "read_uncommitted", "fetch.wait.max.ms": 10},
-        )
+            if (batch := poll_batch(self._consumer, 1_000, _POLL_SECONDS)) is not None:
+                expected -= {self._answer(record, generation) for record in batch.records}
 
     def _expected(self, markers: Markers, partitions: Mapping[str, int]) -> set[Answer | None]:
         """A downlink answers its own marker; each partition of a log, and each application, the one for all."""
@@ -240,9 +245,9 @@ class Passage:
             return (partition_of(str(source).encode(), partitions),)  # keyed by source partition
         return range(partitions)
 
-    def _answer(self, message: Message, generation: int) -> Answer | None:
+    def _answer(self, message: Message, generation: int | None) -> Answer | None:
         """What a record answers, if it is an answer of this generation to a marker of the job's."""
-        headers: Any = message.headers() if message.error() is None else None
+        headers: Any = message.headers()
         if not headers or not probe_record.is_answer(headers):
             return None
         topic = str(message.topic())
@@ -254,23 +259,21 @@ class Passage:
             answer = probe_record.decode_answer(headers)
         except RecordError:
             return None
-        if (answer.generation, answer.sequence) != (generation, SEQUENCE):
+        if answer.sequence != SEQUENCE or generation not in (None, answer.generation):
             return None
         return topic, 0, answer.source_partition, answer.source_offset
 
-    def _ends(self, consumer: Consumer, targets: set[str]) -> list[TopicPartition]:
-        """Where the targets' partitions end now: answers come later."""
-        is_wide = {name: name in self._logs or self._is_shared(name) for name in targets}
-        places = [TopicPartition(name, 0, _LATEST) for name in targets if not is_wide[name]]
-        for name in filter(is_wide.__getitem__, targets):
-            log = consumer.list_topics(name, SECONDS_TO_ANSWER).topics[name]
-            places += [TopicPartition(name, number, _LATEST) for number in log.partitions]
-        # In one request, since there may be ten thousand.
-        ends = consumer.offsets_for_times(places, SECONDS_TO_ANSWER)
-        for end in ends:
-            if end.error is not None:
-                raise KafkaException(end.error)
-        return ends
+    def _ends(self, targets: set[str]) -> list[TopicPartition]:
+        """The targets' end offsets, after which the answers will come."""
+        partitions = []
+        for name in targets:
+            is_wide = name in (self.topics.persisted, self.topics.shares) or self._is_shared(name)
+            partitions += [
+                (name, number) for number in range(self._offsets.partition_count(name) if is_wide else 1)
+            ]
+        return [
+            TopicPartition(*partition, end) for partition, end in self._offsets.ends_of(partitions).items()
+        ]
 
     def _send(
         self,
@@ -288,7 +291,7 @@ class Passage:
             until: When to give up.
 
         Raises:
-            _SilenceError: One could not be written.
+            KafkaException: One could not be written.
         """
         markers: Markers = {}
         for audience in audiences:
@@ -311,7 +314,9 @@ class Passage:
                 )
         self._producer.flush(max(0.0, until - time.monotonic()))
         if len(markers) < len(audiences) * len(sources):
-            raise _SilenceError
+            raise KafkaException(
+                KafkaError(KafkaError._MSG_TIMED_OUT, f"cannot write to {self.topics.publishes}")
+            )
         return markers
 
     def _headers(self, audience: Audience, partitions: Mapping[str, int]) -> Headers:

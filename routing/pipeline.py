@@ -11,7 +11,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
-from routing.transforms.routed import address_records
+from routing.transforms.routed import Backlog, address_records
 from routing.transforms.targets import join_routes
 
 
@@ -39,6 +39,7 @@ def route(
     quarantine: Collection[str] = (),
     exact_guard: bool = False,
     hooks: Hooking | None = None,
+    backlog: Backlog | None = None,
 ) -> DataFrame:
     """Route messages to the nodes and persistent clients that want them.
 
@@ -48,9 +49,10 @@ def route(
         shapes: The shapes of filters to look for. Routes of other shapes are not found but in-band.
         topics: The names of the Kafka topics.
         generation: The router's generation, for answers to probes.
-        quarantine: Kafka topics not to write to, because they are known to be missing.
+        quarantine: Kafka topics not to write to, because they are missing or unavailable.
         exact_guard: Whether to measure each record wholly before it is written (see `read_publishes`).
         hooks: A user's own transformations and rules; with None the plan has no trace of them.
+        backlog: Limits older messages to the Kafka topics that lack them.
 
     Returns:
         topic, key, value, headers: what Spark's Kafka sink takes. One row for each (message, filter, target) whose kind
@@ -58,7 +60,11 @@ def route(
     """
     if hooks is None:
         candidates = explode_candidates(read_publishes(publishes, exact_guard), shapes)
-        return address_records(join_routes(candidates, routes), topics, generation, quarantine)
+        return address_records(
+            join_routes(candidates, routes), topics, generation, quarantine, backlog=backlog
+        )
     candidates = explode_candidates(hooks.publishes(publishes, exact_guard), shapes)
     targets = join_routes(candidates, routes, hooks.kafka_topics)
-    return address_records(targets, topics, generation, quarantine, hooks.makes_more, hooks.kafka_topics)
+    return address_records(
+        targets, topics, generation, quarantine, hooks.makes_more, hooks.kafka_topics, backlog
+    )

@@ -1,12 +1,11 @@
-"""Supervision: keep one query running, and restart it with what its end has taught.
+"""Keeps one query running, and replaces it when it is outdated or has failed.
 
-a real-time query's time is up   → the next generation takes over (generations.py), with all shapes in use by then
-new shapes in other modes        → restart with them
-a missing Kafka topic            → quarantine it, restart (I11)
-it is there again                → the next generation takes over, from where it was last missing
-a record too large for Kafka     → restart with the exact guard (I11)
-a damaged checkpoint             → give up, naming the file
-anything else                    → restart, a few times
+a real-time query's time is up         → the next generation takes over (generations.py)
+a rollover fails                       → the running generation continues; retry later
+new filter shapes, without rollovers   → restart
+a target topic fails or returns (I11)  → roll over or restart with a new plan (planning.py)
+a damaged or foreign checkpoint        → exit
+a stall, or any other failure          → restart, a few times
 """
 
 from __future__ import annotations
@@ -17,63 +16,50 @@ import logging
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from py4j.protocol import Py4JError  # type: ignore[import-untyped]
+from py4j.protocol import Py4JError, Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.errors import PySparkException
 from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.topics import Shape
 from kafkaio import Kafka
-from routing.absence import Absence
-from routing.checkpoints import damaged_file
+from routing.access import check_router_access
+from routing.checkpoints import damage_error, damaged_file
 from routing.chronicle import FAILED, RUNNING, STOPPED, WAITING, Chronicle
-from routing.errors import CheckpointError, RouterFailedError, RouteTableError
+from routing.errors import QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
-from routing.generations import FIRST, Generation, GenerationFolder
+from routing.generations import GenerationFolder
 from routing.metrics import RouterMetrics
 from routing.passage import Passage
+from routing.planning import Planner, QueryPlan
 from routing.routes.kafka import RouteLog
-from routing.survey import Survey, survey_table
 
 MAX_FAILURES = 5
-"""Failures in a row, with Kafka there, before the router gives up; whoever started it may start it again."""
+"""Consecutive failures, with Kafka reachable, before the router exits."""
 STEADY_SECONDS = 120.0
-"""A query that ran this long has recovered: the count of failures begins anew."""
+"""A query that ran this long resets the failure count."""
 BACK_OFF_SECONDS = 1.0
-"""Before the second restart in a row; doubled for each further one."""
+"""The wait after the first failure; doubled for each further one."""
 SECONDS_TO_PASS = 10.0
-"""How long a generation may take to answer markers. One that is so far behind has no pause that anybody could notice:
-it runs on, and the rollover is tried again when its time is up once more."""
+"""How long a generation may take to answer markers. If it is further behind, the rollover is postponed."""
+RETRY_SECONDS = 10.0
+"""The longest wait before a postponed or failed rollover is tried again."""
 SHAPES_SECONDS = 5.0
-"""How often new shapes are looked for at most: micro-batches may end many times a second."""
+"""How often a query without rollovers is checked for new shapes."""
 WATCH_SECONDS = 0.5
-"""How often the query is asked how it is; bounds how long SIGTERM waits."""
+"""How often the query is polled."""
 
+_QUERY_ERRORS = (PySparkException, Py4JJavaError, RouteTableError, QueryError)
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class QueryPlan:
-    """What is a literal in the plan, and so needs a restart to change."""
-
-    shapes: frozenset[Shape] = frozenset()
-    quarantine: frozenset[str] = frozenset()
-    """Kafka topics that are not written to because they are missing."""
-    exact_guard: bool = False
-    """Whether each record is measured wholly."""
-    generation: Generation = FIRST
-    """Which generation runs this plan."""
 
 
 @dataclass
 class Supervisor:
-    """Runs queries one after the other until it is told to stop."""
+    """Runs queries, one after another, until it is stopped."""
 
     start: Callable[[QueryPlan], StreamingQuery]
-    """Starts a query with a plan."""
     started: Callable[[], None]
     """Called once, when the first query runs."""
     kafka: Kafka
@@ -82,26 +68,24 @@ class Supervisor:
     checkpoint: str
     """The folder of all generations' checkpoints."""
     rollover_seconds: float | None = None
-    """After what time the next generation takes over; None: never, the query begins its batches by itself."""
-    plan: QueryPlan = QueryPlan()
-    quarantined: int = 0
-    """How many times a Kafka topic was put in quarantine."""
-    missing: frozenset[str] = frozenset()
-    """Kafka topics that the running plan does not write to, and that are looked for."""
+    """The lifetime of a generation; None if the query starts its own batches."""
+    plan: QueryPlan = field(default_factory=QueryPlan)
+    query: StreamingQuery | None = None
+    """The query that runs `plan`. During a rollover both are the older generation's."""
+    cold_starts: int = 0
+    """Queries started while no other was routing."""
+    stall: str | None = None
+    """Set by the watchdog to the reason for a restart; cleared when the query has stopped."""
     metrics: RouterMetrics = field(default_factory=RouterMetrics)
-    in_charge: int | None = None
-    """The generation that answers markers; None before the first query."""
     chronicle: Chronicle = field(default_factory=Chronicle)
-    """What has become of it so far."""
     _stopping: threading.Event = field(default_factory=threading.Event)
     _announced: bool = False
     _failures: int = 0
-    _running: list[StreamingQuery] = field(default_factory=list)
     _known_topics: dict[str, float] = field(default_factory=dict)
-    _absence: Absence = field(init=False)
 
     def __post_init__(self) -> None:
-        self._absence = Absence(self.kafka, self.topics)
+        self._folder = GenerationFolder(self.checkpoint)
+        self._planner = Planner(self.kafka, self.topics, self.snapshot_dir, self._folder, self.metrics)
 
     def stop(self) -> None:
         """End the running query soon; may be called from a signal handler."""
@@ -111,8 +95,9 @@ class Supervisor:
         """Run until `stop` is called or the query ends by itself.
 
         Raises:
-            CheckpointError: The checkpoint is damaged, or cannot be written.
-            RouterFailedError: The query fails again and again.
+            CheckpointError: The checkpoint is damaged, read-only, or does not match Kafka.
+            KafkaAccessError: Kafka rejects the router.
+            RouterFailedError: The query keeps failing.
         """
         try:
             self._run()
@@ -123,185 +108,150 @@ class Supervisor:
         self.chronicle.enter(STOPPED)
 
     def _run(self) -> None:
-        self._folder.put_in_charge(self._folder.current())
-        self.plan = replace(self.plan, quarantine=self._folder.quarantine())
-        self._await_kafka()  # It may be started before Kafka, or together with it.
+        self._folder.put_in_charge(self._folder.current())  # fails early if the folder is unusable
+        self._await_kafka()
         while not self._stopping.is_set():
             began_at = time.monotonic()
             try:
                 if self._run_once():
                     return
-            except (PySparkException, RouteTableError) as error:
+            except _QUERY_ERRORS as error:
                 if self._stopping.is_set():
                     return
                 if time.monotonic() - began_at > STEADY_SECONDS:
                     self._failures = 0
-                self.metrics.failures.inc()
-                failure = Failure.of(error)
-                self.chronicle.query_ended(failure.summary)
-                self._learn(failure)
-
-    @property
-    def query(self) -> StreamingQuery | None:
-        """The query that routes, the newest where two do; None: none does."""
-        return self._running[-1] if self._running else None
-
-    @property
-    def _folder(self) -> GenerationFolder:
-        return GenerationFolder(self.checkpoint)
+                self._recover(Failure.of(error))
 
     def _run_once(self) -> bool:
-        """Run generation after generation; False when the query was ended to be started again."""
-        self._renew_plan(self._folder.current())
+        """Start a query and watch it and its successors; True if it has routed all that it was meant to."""
+        self.cold_starts += 1
         try:
-            query = self._start()
-            self.in_charge = self.plan.generation.number
-            while (successor := self._watch(query)) is not None:
-                query = successor
-                # The JVM keeps what Python refers to, also from a cycle that nobody has collected yet: of the
-                # generation that has ended, all of its table.
-                gc.collect()
-            return self._stopping.is_set() or not query.isActive
+            self._adopt(self._planner.restart(self.plan))
+            return self._watch()
         finally:
-            while self._running:
-                self._end(self._running[0])
+            query, self.query = self.query, None
+            _stop(query)
+            self.stall = None
 
-    def _start(self) -> StreamingQuery:
-        query = self.start(self.plan)
+    def _start(self, plan: QueryPlan) -> StreamingQuery:
+        query = self.start(plan)
         self.chronicle.query_started()
-        self._running.append(query)
-        self.metrics.began(self.plan.generation.number)
+        self.metrics.began(plan.generation.number)
         return query
 
-    def _end(self, query: StreamingQuery) -> None:
-        self._running.remove(query)
-        with contextlib.suppress(Py4JError, ConnectionError):  # Where the JVM is gone, so is the query.
-            query.stop()
+    def _adopt(self, plan: QueryPlan) -> None:
+        if plan.producer_id != self.plan.producer_id:
+            self._known_topics.clear()
+        self.plan = plan
 
-    def _watch(self, query: StreamingQuery) -> StreamingQuery | None:
-        """Watch a query until another takes over, which is returned, or until it ends or is to be ended."""
-        due_at = time.monotonic() + (self.rollover_seconds or SHAPES_SECONDS)
+    def _watch(self) -> bool:
+        query = self.query = self._start(self.plan)
+        interval = self.rollover_seconds or SHAPES_SECONDS
+        due_at, retry_at = time.monotonic() + interval, 0.0
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
             if self._stopping.is_set():
-                return None
+                return False
+            if self.stall:
+                raise QueryError(self.stall)
             if not self._announced and query.status["isTriggerActive"]:
                 self._announced = True
                 self.started()
             self.chronicle.enter(RUNNING)
-            is_back = self._absence.is_over()
-            if time.monotonic() < due_at and not is_back:
+            is_outdated = self._planner.is_outdated(self.plan)
+            if time.monotonic() < (retry_at if is_outdated else due_at):
                 continue
-            if is_back and self.rollover_seconds is None:
-                _log.info("a missing Kafka topic is there; restarting the query")
-                return None
-            if self.rollover_seconds is not None:
-                successor = self._roll_over(query)
-                if successor is not None:
-                    return successor
-                due_at = time.monotonic() + self.rollover_seconds
-            else:
+            if self.rollover_seconds is None:
                 progress = query.lastProgress
                 self.chronicle.progressed(progress, self.topics.publishes)
-                if progress is not None and self._survey().shapes - self.plan.shapes:
-                    _log.info("filters of new shapes are in use; restarting the query")
-                    return None
-                due_at = time.monotonic() + SHAPES_SECONDS
-        return None
+                if is_outdated or (progress is not None and self._planner.has_new_shapes(self.plan)):
+                    _log.info("Target topics or filter shapes have changed; restarting the query")
+                    return False
+            elif (successor := self._roll_over(query, is_outdated)) is not None:
+                query = successor
+                gc.collect()  # the JVM keeps the old route table as long as a Python cycle refers to it
+            else:
+                due_at = time.monotonic() + min(interval, RETRY_SECONDS)
+                retry_at = due_at if is_outdated else 0.0
+                continue
+            due_at = time.monotonic() + interval
+        return True
 
-    def _roll_over(self, query: StreamingQuery) -> StreamingQuery | None:
-        """Let the next generation take over, as generations.py has it; None if that is not possible now."""
-        passage = Passage(
-            self.kafka,
-            self.topics,
-            lambda: self._stopping.is_set() or not query.isActive,
-            # What exists by now is written to by the next generation.
-            self.plan.quarantine,
-            self._known_topics,
-        )
+    def _roll_over(self, query: StreamingQuery, is_urgent: bool) -> StreamingQuery | None:
+        """Let the next generation take over; None if `query` has to continue."""
         began_at = time.monotonic()
         self.chronicle.rollover_began()
-        offsets = passage.passed(self.plan.generation.number, SECONDS_TO_PASS)
-        if offsets is None:
-            self.chronicle.rollover_ended(None)
-            _log.info(
-                "generation %d is behind, or there is no gateway: it runs on", self.plan.generation.number
+        successor = None
+        try:
+            proven = self._prove(query)
+            if (proven is not None or is_urgent) and not self._is_interrupted(query):
+                successor = self._hand_over(query, self._planner.succeed(self.plan, proven))
+        except _QUERY_ERRORS as error:
+            failure = Failure.of(error)
+            _log.warning(
+                "Rollover failed; generation %d continues: %s", self.plan.generation.number, failure.summary
             )
-            self.metrics.rolled_over(None)
-            return None
-        self.metrics.proved(time.monotonic() - began_at)
-        generation = self.plan.generation.succeed(self._absence.rewind(offsets))
-        self._renew_plan(generation)
-        self._folder.put_in_charge(generation)
-        successor = self._start()
-        while not passage.is_live(generation.number, SECONDS_TO_PASS):
-            for running in (query, successor):
-                if running.awaitTermination(0.001):  # type: ignore[arg-type]
-                    raise RouterFailedError("a generation ended while the next one took over")
-            if self._stopping.is_set():
-                break
-        self.in_charge = generation.number
-        self._end(query)
-        self._folder.forget(generation)
-        self.metrics.rolled_over(time.monotonic() - began_at)
-        self.chronicle.rollover_ended(offsets)
+            self.chronicle.rollover_failed(failure.summary)
+            self._planner.avoid(failure)
+        self.metrics.rolled_over(None if successor is None else time.monotonic() - began_at)
+        self.chronicle.rollover_ended(None if successor is None else self.plan.generation.offsets)
         return successor
 
-    def _renew_plan(self, generation: Generation) -> None:
-        """Read the shapes, and review the quarantine: what exists by now may be written to again."""
-        survey = self._survey()
-        self.metrics.surveyed(survey)
-        # The table passes over routes whose topic is missing; those of applications are promised all when it is back.
-        applications = {name for name in survey.topics if name.startswith(self.topics.application_prefix)}
-        self.missing = self._absence.review(self.plan.quarantine | applications)
-        self.metrics.missing.set(len(self.missing))
-        self._set_quarantine(self.plan.quarantine & self.missing)
-        self.plan = replace(self.plan, shapes=survey.shapes, generation=generation)
+    def _prove(self, query: StreamingQuery) -> dict[int, int] | None:
+        if self._planner.targets.unavailable - self.plan.skipped:
+            return None  # their markers would not be answered
+        began_at = time.monotonic()
+        with self._passage(self.plan, lambda: self._is_interrupted(query)) as passage:
+            proven = passage.passed(self.plan.generation.number, SECONDS_TO_PASS)
+        if proven is None:
+            _log.info("Generation %d is behind, or there is no gateway", self.plan.generation.number)
+        else:
+            self.metrics.proved(time.monotonic() - began_at)
+        return proven
 
-    def _survey(self) -> Survey:
-        return survey_table(self.kafka, self.topics, self.snapshot_dir)
-
-    def _learn(self, failure: Failure) -> None:
-        """Change the plan so that the next query gets past what ended this one; raise where nothing can be done."""
-        file: str | Path | None = failure.checkpoint_file(self.checkpoint)
-        if file is None:  # It may not say that it was one.
-            file = damaged_file(Path(self._folder.checkpoint(self.plan.generation)))
-        if file is not None:
-            raise CheckpointError(
-                f"the checkpoint file {file} is damaged or missing ({failure.summary}): restore it from a copy, "
-                f"or remove {self.checkpoint} to route all that Kafka still has once more"
-            )
-        if self._quarantine(failure.suspects):
-            return
-        if failure.is_too_large and not self.plan.exact_guard:
-            _log.error("a record was too large for Kafka; from now on each record is measured wholly")
-            self.plan = replace(self.plan, exact_guard=True)
-            return
-        self._back_off(failure)
-
-    def _quarantine(self, suspects: frozenset[str]) -> bool:
-        """Put those suspects in quarantine that do not exist; False when there is none, or Kafka does not answer."""
-        if not suspects:
-            return False
+    def _hand_over(self, query: StreamingQuery, plan: QueryPlan) -> StreamingQuery:
+        """Run a successor beside `query` until it has caught up, then stop `query`."""
+        successor = self._start(plan)
         try:
-            missing = suspects - RouteLog(self.kafka, self.topics.subscriptions).existing_topics()
-        except RouteTableError:
-            return False
-        if missing:
-            self.quarantined += len(missing)
-            self.metrics.quarantines.inc(len(missing))
-            names = ", ".join(sorted(missing))
-            _log.error("Kafka topics are missing and get no records until they exist: %s", names)
-            self._set_quarantine(self.plan.quarantine | missing)
-        return bool(missing)
+            with self._passage(
+                plan, lambda: self._is_interrupted(query) or not successor.isActive
+            ) as passage:
+                while not passage.is_live(plan.generation.number, SECONDS_TO_PASS):
+                    if successor.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
+                        raise QueryError("the next generation ended before it had caught up")
+                    if self._is_interrupted(query):
+                        self.cold_starts += 1
+                        break
+                    if self._planner.is_outdated(plan):
+                        raise QueryError(
+                            "a target topic failed or returned before the next generation had caught up"
+                        )
+        except BaseException:
+            _stop(successor)
+            raise
+        self._adopt(plan)
+        self.query = successor
+        _stop(query)
+        self._folder.forget(plan.generation)
+        return successor
 
-    def _set_quarantine(self, topics: frozenset[str]) -> None:
-        if topics != self.plan.quarantine:
-            self._folder.keep_quarantine(topics)
-            self.metrics.quarantined.set(len(topics))
-            self.plan = replace(self.plan, quarantine=topics)
+    def _passage(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> contextlib.closing[Passage]:
+        return contextlib.closing(
+            Passage(self.kafka, self.topics, cancelled, plan.skipped, self._known_topics)
+        )
 
-    def _back_off(self, failure: Failure) -> None:
-        _log.error("the query failed: %s", failure.summary)
+    def _is_interrupted(self, query: StreamingQuery) -> bool:
+        return self._stopping.is_set() or self.stall is not None or not query.isActive
+
+    def _recover(self, failure: Failure) -> None:
+        """Prepare for a restart, or raise if none can help."""
+        self.metrics.failures.inc()
+        self.chronicle.query_ended(failure.summary)
+        checkpoint = Path(self._folder.checkpoint(self.plan.generation))
+        if file := failure.checkpoint_file(self.checkpoint) or damaged_file(checkpoint):
+            raise damage_error(checkpoint, file, failure.summary)
+        if self._planner.avoid(failure):
+            return
+        _log.error("The query failed: %s", failure.summary)
         self._await_kafka()
         self._failures += 1
         if self._failures > MAX_FAILURES:
@@ -309,14 +259,20 @@ class Supervisor:
         self._stopping.wait(BACK_OFF_SECONDS * 2 ** (self._failures - 1))
 
     def _await_kafka(self) -> None:
-        while not self._stopping.is_set() and not self._kafka_answers():
-            self.chronicle.enter(WAITING)
-            _log.error("waiting for Kafka at %s", self.kafka)
+        """Wait until every partition that the router reads has a leader."""
+        while not self._stopping.is_set():
+            try:
+                for topic in (self.topics.subscriptions, self.topics.publishes):
+                    RouteLog(self.kafka, topic).ends()
+                return
+            except RouteTableError as error:
+                self.chronicle.enter(WAITING)
+                _log.error("waiting for Kafka at %s: %s", self.kafka, error)
+            if not self._stopping.wait(BACK_OFF_SECONDS):
+                check_router_access(self.kafka, self.topics)
 
-    def _kafka_answers(self) -> bool:
-        try:
-            RouteLog(self.kafka, self.topics.subscriptions).partitions()
-        except RouteTableError:
-            self._stopping.wait(BACK_OFF_SECONDS)
-            return False
-        return True
+
+def _stop(query: StreamingQuery | None) -> None:
+    if query is not None:
+        with contextlib.suppress(Py4JError, ConnectionError):  # the JVM is gone, and the query with it
+            query.stop()

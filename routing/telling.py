@@ -18,6 +18,7 @@ from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaError, KafkaException, Message
 from kafkaio.clients import new_producer
 from routing.supervision import Supervisor
+from telemetry.health import Health
 
 INTERVAL_SECONDS = 5.0
 _SECONDS_TO_TAKE = 10.0
@@ -84,7 +85,7 @@ class Telling:
         self._is_refused = error is not None
 
 
-def describe(supervisor: Supervisor, trigger: str) -> Callable[[], RouterState]:
+def describe(supervisor: Supervisor, trigger: str, health: Health) -> Callable[[], RouterState]:
     """What is told of this life of the router: a function that says how it is at the moment."""
     boot, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), _version()
 
@@ -108,9 +109,10 @@ def describe(supervisor: Supervisor, trigger: str) -> Callable[[], RouterState]:
             restarts=chronicle.restarts,
             last_failure=chronicle.last_failure,
             quarantine=tuple(sorted(plan.quarantine)),
-            missing=tuple(sorted(supervisor.missing)),
+            missing=tuple(sorted(plan.missing)),
             shapes=len(plan.shapes),
             routed=tuple(offset for _, offset in sorted((routed or {}).items())),
+            failing=state_record.failing_checks(health.failing()),
         )
 
     return state

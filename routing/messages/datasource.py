@@ -29,6 +29,7 @@ class MqttMessages(DataSource):
     Options:
         kafka: Bootstrap servers; by default those in `kafka_config`.
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
+        check_access: `false` skips the check of credentials and ACLs.
         topic_prefix: Of the Kafka topics, by default `tbmq`.
         start, end: From what moment (routing.moments), by default the earliest, to what moment, by default the latest.
     """

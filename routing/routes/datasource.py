@@ -44,6 +44,7 @@ class MqttRoutes(DataSource):
     Options:
         kafka: Bootstrap servers; by default those in `kafka_config`.
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
+        check_access: `false` skips the check of credentials and ACLs.
         topic_prefix: Of the Kafka topics, by default `tbmq`.
         view: `routes` (contracts.route_table), `subscriptions` or `changes` (contracts.message_table).
         snapshot_dir: Where this host keeps its snapshots, by default in the system's directory for temporary files.

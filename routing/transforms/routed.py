@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
@@ -16,6 +17,15 @@ from contracts.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 from routing.columns.headers import HEADERS_DDL, answer_headers, routed_headers
 
 
+@dataclass(frozen=True)
+class Backlog:
+    """A range of `tbmq.msg.all` that is routed again for some Kafka topics only."""
+
+    topics: Collection[str]
+    ends: Mapping[int, int]
+    """By source partition, the offset from which all topics get their records."""
+
+
 def address_records(
     targets: DataFrame,
     topics: KafkaTopics,
@@ -23,6 +33,7 @@ def address_records(
     quarantine: Collection[str] = (),
     has_rules: bool = False,
     kafka_topics: Collection[str] = (),
+    backlog: Backlog | None = None,
 ) -> DataFrame:
     """Make records of targets: one row in, at most one row out → topic, key, value, headers.
 
@@ -37,9 +48,10 @@ def address_records(
         targets: topic, value, headers, partition, offset, filter, node, kind, table_partition, table_version.
         topics: The names of the Kafka topics.
         generation: The router's generation, which answers to probes tell.
-        quarantine: Kafka topics that are known to be missing; writing there would stop the query (I11).
+        quarantine: Kafka topics that are missing or unavailable; writing there would stop the query (I11).
         has_rules: Whether some messages were made by rules, under source partitions of their own.
         kafka_topics: Those of the user's that rules write to, keyed by the message's topic.
+        backlog: Limits older messages to the Kafka topics that lack them.
     """
     answer = F.when(
         F.col("kind") == PROBE_KIND,
@@ -73,12 +85,18 @@ def address_records(
     if kafka_topics:
         is_possible = is_kafka | is_possible
         way, key = way.when(is_kafka, F.col("node")), key.when(is_kafka, name)
-    records = targets.where(is_possible).select(
+    destination = (
         way.when(F.col("kind") == APP, F.concat(F.lit(topics.application_prefix), F.col("node")))
         .when(is_entity, F.concat(F.lit(topics.application_share_prefix), F.col("node")))
         .when(is_share, topics.shares)
         .otherwise(F.concat(F.lit(topics.downlink_prefix), F.col("node")))
-        .alias("topic"),
+    )
+    if backlog is not None:
+        ends = F.create_map(*(F.lit(value).cast("long") for pair in backlog.ends.items() for value in pair))
+        is_new = F.col("offset") >= F.coalesce(ends[source.cast("long")], F.lit(0))
+        is_possible &= is_new | destination.isin(*sorted(backlog.topics))
+    records = targets.where(is_possible).select(
+        destination.alias("topic"),
         # As text and as the key: so one source partition stays in one destination partition, in order (I4).
         key.when(is_share, shared).otherwise(source.cast("string")).alias("key"),
         "value",

@@ -26,9 +26,14 @@ def test_the_generation_in_charge_is_remembered(tmp_path: Path) -> None:
     assert folder.current() == FIRST
     folder.put_in_charge(FIRST)
     assert folder.current() == FIRST
-    second = FIRST.succeed({0: 5, 1: 7})
+    second = Generation(2, {0: 5, 1: 7}, {"down": {0: 1, 1: 2}}, {"back": {0: 3, 1: 4}}, "id")
     folder.put_in_charge(second)
-    assert folder.current() == second == Generation(2, {0: 5, 1: 7})
+    assert folder.current() == second
+
+
+def test_a_file_of_the_first_release_is_read(tmp_path):
+    (tmp_path / "generation.json").write_text('{"number": 2, "offsets": {"0": 5, "1": 7}}')
+    assert GenerationFolder(str(tmp_path)).current() == Generation(2, {0: 5, 1: 7})
 
 
 def test_the_quarantine_is_remembered(tmp_path: Path) -> None:

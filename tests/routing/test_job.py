@@ -10,6 +10,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from routing.job import STARTED, parse_arguments
 from tests.job_process import job_process, wait_until_started
@@ -38,6 +39,8 @@ def test_kill_in_mid_batch_loses_nothing_and_keeps_the_order(broker: Broker, tmp
     def take_until(count: int) -> None:
         while len({value for _, _, value in taken}) < count:
             record = next(records)
+            if is_answer(record.headers):
+                continue
             route = decode_route(record.headers)
             assert record.key == str(route.partition).encode()
             taken.append((route.partition, route.offset, record.value))

@@ -96,7 +96,7 @@ def test_a_missing_kafka_topic_is_put_in_quarantine(
         while next(taken).value != b"2":
             pass
         # The query comes back, and goes on to route, when it has found out what is missing.
-        while router.supervisor.quarantined == 0:
+        while not router.supervisor.plan.quarantine:
             assert not router.errors
             router.thread.join(0.1)
         broker.publish("a", b"3", [RouteHit("a", "ghost")])
@@ -122,7 +122,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         assert router.started.wait(120)
         assert router.supervisor.plan.quarantine == missing
-        assert router.supervisor.quarantined == 0
+        assert router.supervisor.chronicle.restarts == 0
         broker.create_nodes("ghost")
         broker.create(persisted)
         while router.supervisor.plan.quarantine:
@@ -177,7 +177,7 @@ def test_an_application_whose_topic_is_removed_and_comes_back(
         assert next(broker.records(app.name, seconds=150)).value == b"1"
         broker.delete(app.name)
         # Told by a record that cannot be written, or by the table of the next generation, whichever comes first.
-        while app.name not in router.supervisor.missing:
+        while app.name not in router.supervisor.plan.missing:
             assert not router.errors
             broker.publish("a", b"2")
             broker.flush()
@@ -190,7 +190,7 @@ def test_an_application_whose_topic_is_removed_and_comes_back(
         broker.create(app)
         broker.publish("a", b"4")
         broker.flush()
-        while router.supervisor.missing:
+        while router.supervisor.plan.missing:
             assert not router.errors
             router.thread.join(0.1)
         own = (record.value for record in broker.records(app.name, seconds=150))

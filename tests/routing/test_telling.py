@@ -12,8 +12,10 @@ from contracts.topics import Shape
 from routing.chronicle import RESTARTING, ROLLING_OVER, RUNNING, STARTING, Chronicle
 from routing.errors import CheckpointError
 from routing.generations import Generation
-from routing.supervision import QueryPlan, Supervisor
+from routing.planning import QueryPlan
+from routing.supervision import Supervisor
 from routing.telling import describe
+from telemetry.health import Health
 
 
 def supervisor(folder: Path) -> Supervisor:
@@ -62,15 +64,17 @@ def test_what_spark_says_of_its_progress() -> None:
 def test_a_description(tmp_path: Path) -> None:
     router = supervisor(tmp_path)
     router.plan = QueryPlan(
-        frozenset({Shape(1, (0,), False)}), frozenset({"b", "a"}), generation=Generation(4, {1: 8, 0: 9})
+        frozenset({Shape(1, (0,), False)}),
+        frozenset({"b", "a"}),
+        generation=Generation(4, {1: 8, 0: 9}),
+        missing=frozenset({"a"}),
     )
-    router.missing = frozenset({"a"})
-    state = describe(router, "realtime")()
+    state = describe(router, "realtime", Health())()
     assert (state.state, state.trigger, state.rollover_seconds) == ("starting", "realtime", 60.0)
     assert (state.generation, state.shapes, state.quarantine, state.missing) == (4, 1, ("a", "b"), ("a",))
     assert state.routed == (9, 8)
     router.chronicle.routed = {0: 10, 1: 11}
-    assert describe(router, "realtime")().routed == (10, 11)
+    assert describe(router, "realtime", Health())().routed == (10, 11)
 
 
 def test_what_a_router_dies_of_is_told(tmp_path: Path) -> None:
@@ -78,6 +82,6 @@ def test_what_a_router_dies_of_is_told(tmp_path: Path) -> None:
     router = supervisor(tmp_path)
     with pytest.raises(CheckpointError):
         router.run()
-    state = describe(router, "realtime")()
+    state = describe(router, "realtime", Health())()
     assert state.state == "failed"
     assert "generation.json" in (state.last_failure or "")

@@ -1,0 +1,225 @@
+"""Decides where the next query starts and which target topics it skips, and records that in the checkpoint."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import secrets
+import time
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.topics import Shape
+from kafkaio import Kafka
+from routing.checkpoints import committed_offsets
+from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
+from routing.failures import Failure
+from routing.generations import FIRST, Generation, GenerationFolder, SourceOffsets
+from routing.metrics import RouterMetrics
+from routing.routes.kafka import RouteLog
+from routing.survey import survey_table
+from routing.target_watch import TargetWatch
+
+REFRESH_SECONDS = 2.0
+"""How often the target topics are checked while a query runs."""
+
+_log = logging.getLogger(__name__)
+
+
+def _new_producer_id() -> str:
+    return f"sluicemq-router-{secrets.token_hex(4)}"
+
+
+@dataclass(frozen=True)
+class QueryPlan:
+    """The literals of a query. Changing one takes a new query."""
+
+    shapes: frozenset[Shape] = frozenset()
+    quarantine: frozenset[str] = frozenset()
+    """Missing topics on which a query has failed."""
+    exact_guard: bool = False
+    """Whether headers count when a record is measured."""
+    generation: Generation = FIRST
+    missing: frozenset[str] = frozenset()
+    """The quarantine, and missing topics of applications, whose routes the table leaves out."""
+    producer_id: str = field(default_factory=_new_producer_id)
+    """The sink's `client.id`. Spark shares one producer among queries with equal options and flushes all of it after
+    each batch, so only a new id gets rid of records that cannot be delivered."""
+
+    @property
+    def skipped(self) -> frozenset[str]:
+        """The topics that do not get all their records from this query."""
+        return self.missing.union(self.generation.paused)
+
+
+class Planner:
+    """Derives each plan from the one before. Planning raises `RouteTableError` if Kafka does not answer."""
+
+    def __init__(
+        self,
+        kafka: Kafka,
+        topics: KafkaTopics,
+        snapshot_dir: Path,
+        folder: GenerationFolder,
+        metrics: RouterMetrics,
+    ) -> None:
+        self._topics = topics
+        self._folder = folder
+        self._metrics = metrics
+        self._survey = partial(survey_table, kafka, topics, snapshot_dir)
+        self._source = RouteLog(kafka, topics.publishes)
+        self._quarantine = folder.quarantine()
+        self._exact_guard = False
+        self._refresh_at = 0.0
+        self.targets = TargetWatch(kafka, topics)
+
+    def restart(self, previous: QueryPlan) -> QueryPlan:
+        """Plan a query while none runs. It continues the recorded generation if nothing has changed.
+
+        Raises:
+            CheckpointError: The checkpoint is unusable, or does not belong to this `tbmq.msg.all`.
+        """
+        current = self._folder.current()
+        reached = current.advance(self._committed(current))
+        topic_id = self._verify_source(reached)
+        plan = self._plan(previous, reached)
+        is_unchanged = plan.generation == reached.advance(dict.fromkeys(plan.generation.offsets or (), 0))
+        generation = current if is_unchanged else replace(plan.generation, number=current.number + 1)
+        plan = self._record(
+            replace(plan, producer_id=_new_producer_id()), replace(generation, topic_id=topic_id)
+        )
+        self._folder.forget(generation)
+        return plan
+
+    def succeed(self, running: QueryPlan, proven: SourceOffsets | None) -> QueryPlan:
+        """Plan a generation to take over from a running one.
+
+        Args:
+            running: The plan of that one.
+            proven: How far it has written to all topics that it does not skip; by default, its last commit.
+        """
+        plan = self._plan(running, running.generation.advance(proven or self._committed(running.generation)))
+        if plan.skipped - running.skipped:
+            plan = replace(plan, producer_id=_new_producer_id())
+        return self._record(plan, replace(plan.generation, number=self._folder.current().number + 1))
+
+    def is_outdated(self, plan: QueryPlan) -> bool:
+        """Whether a target topic has become unavailable or has returned. Cheap enough to call in a loop."""
+        if time.monotonic() >= self._refresh_at:
+            with contextlib.suppress(RouteTableError):
+                self.targets.refresh(plan.missing)
+            self._refresh_at = time.monotonic() + REFRESH_SECONDS
+        has_returned = bool(plan.missing & self.targets.existing)
+        return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
+
+    def has_new_shapes(self, plan: QueryPlan) -> bool:
+        """Whether filters have shapes that the plan lacks; False if Kafka does not answer."""
+        try:
+            return bool(self._survey().shapes - plan.shapes)
+        except RouteTableError:
+            return False
+
+    def avoid(self, failure: Failure) -> bool:
+        """Make later plans avoid a failure; False if no plan can."""
+        with contextlib.suppress(RouteTableError):
+            if failure.suspects and (missing := failure.suspects - self._source.existing_topics()):
+                _log.error(
+                    "Kafka topics are missing and get no records until they exist: %s", _names(missing)
+                )
+                self._metrics.quarantines.inc(len(missing))
+                self._quarantine |= missing
+                return True
+        if failure.is_too_large and not self._exact_guard:
+            _log.error("A record was too large for Kafka; measuring headers too from now on")
+            self._exact_guard = True
+            return True
+        return False
+
+    def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
+        survey = self._survey()
+        self._metrics.surveyed(survey)
+        starts = self._source.starts()
+        applications = {name for name in survey.topics if name.startswith(self._topics.application_prefix)}
+        suspects = self._quarantine | applications
+        self.targets.retain(previous.missing)
+        self.targets.refresh(suspects)
+        existing = self.targets.existing
+        self._quarantine -= existing
+
+        offsets = self._retained(reached.offsets or starts, starts, "any target")
+        returned = {name: self.targets.last_missing_at(name) for name in previous.missing & existing}
+        backlogs = {
+            name: self._retained(position, starts, name)
+            for name, position in {**returned, **reached.resumed, **reached.paused}.items()
+            if name in existing
+        }
+        paused = {name: backlogs.pop(name, offsets) for name in self._to_pause(reached)}
+        if new := frozenset(paused).difference(reached.paused):
+            _log.error(
+                "Kafka topics are unavailable; their messages wait in %s: %s", self._source.topic, _names(new)
+            )
+        if backlogs:
+            _log.info(
+                "Kafka topics are available again; routing their backlog: %s", _names(frozenset(backlogs))
+            )
+        generation = replace(reached, offsets=offsets, paused=paused, resumed=backlogs)
+        return QueryPlan(
+            survey.shapes,
+            self._quarantine,
+            self._exact_guard,
+            generation,
+            suspects - existing,
+            previous.producer_id,
+        )
+
+    def _to_pause(self, generation: Generation) -> frozenset[str]:
+        return self.targets.outages | self.targets.unavailable.intersection(generation.paused)
+
+    def _committed(self, generation: Generation) -> SourceOffsets:
+        return committed_offsets(Path(self._folder.checkpoint(generation)), self._source.topic)
+
+    def _retained(self, offsets: SourceOffsets, starts: SourceOffsets, target: str) -> SourceOffsets:
+        """Move offsets up to the log's start. Below it, a real-time task fails or, at offset 0, waits forever."""
+        if lost := sum(max(0, start - offsets.get(number, start)) for number, start in starts.items()):
+            _log.error(
+                "Retention deleted up to %d records of %s before they were routed to %s; skipping them",
+                lost,
+                self._source.topic,
+                target,
+            )
+        return {number: max(start, offsets.get(number, start)) for number, start in starts.items()}
+
+    def _verify_source(self, reached: Generation) -> str:
+        """Return the source's topic id, unless its offsets have gone back."""
+        _, topic_id = self._source.identity()
+        try:
+            if reached.topic_id not in (None, topic_id):
+                raise LogTruncatedError(f"{self._source.topic} was recreated, or this is another cluster")
+            ends = self._source.ends()
+            for number, offset in (reached.offsets or {}).items():
+                if number not in ends:
+                    raise LogTruncatedError(f"{self._source.topic} has no partition {number}")
+                if offset > ends[number]:
+                    self._source.bounds(number, offset)
+        except LogTruncatedError as error:
+            raise CheckpointError(
+                f"the checkpoint {self._folder.path} does not match Kafka: {error}. New messages would be skipped or "
+                "dropped as duplicates. Check --kafka and --checkpoint, or remove the checkpoint: "
+                'see "Kafka lost data" in docs/operations.md.'
+            ) from None
+        return topic_id
+
+    def _record(self, plan: QueryPlan, generation: Generation) -> QueryPlan:
+        if generation != self._folder.current():
+            self._folder.put_in_charge(generation)
+        if plan.quarantine != self._folder.quarantine():
+            self._folder.keep_quarantine(plan.quarantine)
+        self._metrics.missing.set(len(plan.missing))
+        self._metrics.quarantined.set(len(plan.quarantine) + len(generation.paused))
+        return replace(plan, generation=generation)
+
+
+def _names(topics: frozenset[str]) -> str:
+    return ", ".join(sorted(topics))

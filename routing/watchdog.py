@@ -1,0 +1,136 @@
+"""Detects a hung router, restarts its query, and ends the process if that does not help (I16).
+
+It observes Kafka only and never calls the JVM, which may be what hangs. The router is *stalled* when Kafka accepts
+markers, they are not answered, and no downlink grows. A router with a backlog does not answer either, but it keeps
+writing, if only the answers to the gateways' older probes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from kafkaio import KafkaException
+from routing.chronicle import WAITING
+from routing.passage import Passage
+from routing.supervision import Supervisor
+from telemetry.health import Failure
+
+INTERVAL_SECONDS = 5.0
+SECONDS_TO_ROUTE = 4.0
+"""A marker normally takes milliseconds."""
+STALL_SECONDS = 60.0
+"""Far longer than a leader election or a garbage collection."""
+START_SECONDS = 600.0
+"""The limit for a query that has not answered yet: it may wait for executors, and `spark.sql.broadcastTimeout` gives
+it this long to load the table."""
+STOP_SECONDS = 30.0
+"""How long a stalled query may take to stop."""
+
+_log = logging.getLogger(__name__)
+
+
+class Watchdog:
+    """Sends a marker through every source partition at intervals."""
+
+    def __init__(
+        self,
+        supervisor: Supervisor,
+        give_up: Callable[[str], None],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """Watch a supervisor; `give_up` gets a reason and must end the process without the main thread's help."""
+        self._supervisor = supervisor
+        self._give_up = give_up
+        self._clock = clock
+        self._stopping = threading.Event()
+        self._passage = self._connect()
+        self._output: int | None = None
+        self._quiet_since = clock()
+        self._cold_starts = supervisor.cold_starts
+        self._starting_since: float | None = clock()
+        self._patience = START_SECONDS
+        self.routing: Failure | None = Failure("no message has been routed yet", time.time())
+        """Why the last marker did not come through."""
+        self.stalled: Failure | None = None
+        """Set from a stall until the router writes again."""
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Watch in a thread for the length of the block."""
+        thread = threading.Thread(target=self._run, name="watchdog", daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            self._stopping.set()
+            thread.join()
+
+    def check(self) -> None:
+        """Send one round of markers, and act on the result."""
+        plan = self._supervisor.plan
+        if self._cold_starts != self._supervisor.cold_starts:
+            self._cold_starts, self._starting_since = self._supervisor.cold_starts, self._clock()
+            self._patience = START_SECONDS
+        self._passage.skipped = plan.skipped
+        try:
+            if not self._passage.has_node():
+                self.routing = self.stalled = self._output = None  # there is nobody to route to
+                return
+            if self._passage.probe(SECONDS_TO_ROUTE):
+                self._answered()
+                return
+            output = self._passage.output_size(plan.generation.resumed)
+        except KafkaException as error:
+            self._fail(f"Kafka is unavailable: {error.args[0].str()}")
+            self._output = self.stalled = None  # a restart would not help
+            return
+        self._fail(f"a message has not come through the router within {SECONDS_TO_ROUTE:.0f} s")
+        if output != self._output or self._supervisor.chronicle.state == WAITING:
+            self._output, self._quiet_since, self.stalled = output, self._clock(), None
+        else:
+            self._escalate(self._clock() - self._quiet_since)
+
+    def _connect(self) -> Passage:
+        return Passage(self._supervisor.kafka, self._supervisor.topics, self._stopping.is_set)
+
+    def _run(self) -> None:
+        try:
+            while not self._stopping.wait(1.0 if self.routing else INTERVAL_SECONDS):
+                self.check()
+                if self.routing:  # its own clients may be at fault, with stale metadata
+                    self._passage.close()
+                    self._passage = self._connect()
+            self._passage.close()
+        except Exception as error:  # its last result must not pass for health
+            _log.exception("The watchdog failed")
+            self._give_up(f"its watchdog failed: {error!r}")
+
+    def _answered(self) -> None:
+        self.routing = self.stalled = self._output = None
+        if self._starting_since is not None:
+            # A new batch reloads the table, which can take as long as the start did.
+            self._patience = min(
+                START_SECONDS, max(STALL_SECONDS, 2 * (self._clock() - self._starting_since))
+            )
+            self._starting_since = None
+
+    def _fail(self, reason: str) -> None:
+        self.routing = Failure(reason, self.routing.since if self.routing else time.time())
+
+    def _escalate(self, quiet: float) -> None:
+        if self.stalled is None:
+            if quiet >= self._patience:
+                reason = f"nothing was routed for {quiet:.0f} s although Kafka is available"
+                _log.error("The router is stalled: %s; restarting the query", reason)
+                self.stalled = Failure(reason, time.time() - quiet)
+                self._supervisor.stall, self._quiet_since = reason, self._clock()
+        elif self._supervisor.stall is not None and quiet >= STOP_SECONDS:
+            self._give_up(f"{self.stalled.reason}, and the query does not stop. Check the driver's memory.")
+        elif quiet >= START_SECONDS:
+            self._give_up(
+                f"{self.stalled.reason}, and a restart did not help. Check executors and task slots."
+            )

@@ -1,0 +1,73 @@
+"""The supervisor with fake queries: a query that routes is stopped only when another can take over."""
+
+import time
+from unittest.mock import MagicMock
+
+import pytest
+from pyspark.errors import PySparkException
+
+from routing.supervision import MAX_FAILURES, Supervisor
+from tests.routing.fake_cluster import TOPICS, FakeCluster
+
+FAILURES = MAX_FAILURES + 2
+
+
+@pytest.fixture(autouse=True)
+def cluster(monkeypatch):
+    monkeypatch.setattr("routing.supervision.BACK_OFF_SECONDS", 0)
+    return FakeCluster(monkeypatch)
+
+
+def running_query():
+    return MagicMock(awaitTermination=lambda _: time.sleep(0.002))
+
+
+def supervisor_of(start, path, rollover_seconds):
+    return Supervisor(start, lambda: None, "unused:9092", TOPICS, path, str(path), rollover_seconds)
+
+
+@pytest.mark.parametrize("step", ["survey", "start", "query"])
+def test_the_old_generation_outlives_failed_rollovers(cluster, tmp_path, monkeypatch, step):
+    first, failed, numbers = running_query(), [], []
+    passage = MagicMock(passed=lambda *_: {0: 500})
+    monkeypatch.setattr("routing.supervision.Passage", lambda *_: passage)
+
+    def start(plan):
+        numbers.append(plan.generation.number)
+        if len(numbers) == 1:
+            cluster.failing_surveys = FAILURES if step == "survey" else 0
+            return first
+        first.stop.assert_not_called()
+        passage.is_live.return_value = supervisor.chronicle.failed_rollovers == FAILURES
+        if passage.is_live():
+            first.stop.side_effect = supervisor.stop
+            return running_query()
+        if step == "start":
+            raise PySparkException("no table")
+        failed.append(MagicMock(**{"awaitTermination.side_effect": PySparkException("no table")}))
+        return failed[-1]
+
+    supervisor = supervisor_of(start, tmp_path, 0.001)
+    supervisor.run()
+    chronicle = supervisor.chronicle
+    assert (chronicle.restarts, chronicle.postponed_rollovers, chronicle.rollovers) == (0, FAILURES, 1)
+    assert numbers == sorted(set(numbers))
+    assert all(query.stop.called for query in failed)
+
+
+def test_a_stalled_query_is_restarted(tmp_path):
+    queries = []
+
+    def start(_plan):
+        if queries:
+            queries[0].stop.assert_called_once()
+            assert supervisor.stall is None
+            supervisor.stop()
+        else:
+            supervisor.stall = "stalled"
+        queries.append(running_query())
+        return queries[-1]
+
+    supervisor = supervisor_of(start, tmp_path, None)
+    supervisor.run()
+    assert (len(queries), supervisor.chronicle.last_failure) == (2, "stalled")

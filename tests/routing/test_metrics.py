@@ -1,0 +1,26 @@
+"""The router's metrics."""
+
+from __future__ import annotations
+
+from routing.metrics import RouterMetrics
+from routing.survey import Survey
+from tests.docs.metrics_page import page_metrics, scraped_metrics
+from tests.telemetry.scraping import served
+
+
+def test_what_happens_is_told() -> None:
+    metrics = RouterMetrics()
+    metrics.began(7)
+    metrics.surveyed(Survey(frozenset(), frozenset(), 12, {0: 5, 1: 9}))
+    metrics.rolled_over(1.5)
+    metrics.rolled_over(None)
+    metrics.proved(0.02)
+    with served(metrics.registry, {}) as scrape:
+        text = scrape.metrics()
+    assert "sluicemq_router_generation 7.0" in text
+    assert 'sluicemq_router_rollovers_total{outcome="done"} 1.0' in text
+    assert 'sluicemq_router_rollovers_total{outcome="deferred"} 1.0' in text
+    assert 'sluicemq_router_table_version{partition="1"} 9.0' in text
+    assert "sluicemq_router_table_routes 12.0" in text
+    found = scraped_metrics(text, "router")
+    assert found.items() <= page_metrics("router").items()

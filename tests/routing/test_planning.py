@@ -1,0 +1,142 @@
+"""Where each query starts, and which topics it skips."""
+
+import json
+
+import pytest
+
+from kafkaio.metadata import Replicas
+from routing.errors import CheckpointError
+from routing.generations import Generation, GenerationFolder
+from routing.metrics import RouterMetrics
+from routing.planning import Planner, QueryPlan
+from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster
+
+
+class Router:
+    def __init__(self, path):
+        self.path = path
+        self.folder = GenerationFolder(str(path))
+        self.folder.put_in_charge(Generation(2, {0: 100}))
+        self.new_process()
+
+    def new_process(self):
+        self.planner = Planner("unused:9092", TOPICS, self.path, self.folder, RouterMetrics())
+        self.plan = QueryPlan()
+        return self.restart()
+
+    def restart(self):
+        self.plan = self.planner.restart(self.plan)
+        return self.plan.generation
+
+    def roll_over(self, proven=None):
+        self.plan = self.planner.succeed(self.plan, proven and {0: proven})
+        return self.plan.generation
+
+    def is_outdated(self):
+        return self.planner.is_outdated(self.plan)
+
+    def commit(self, offset):
+        """Commit a batch, and plan the next one without committing it."""
+        for name, end in (("offsets/0", offset), ("commits/0", 0), ("offsets/1", offset + 50)):
+            file = self.path / str(self.plan.generation.number) / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text("v1\n{}\n" + json.dumps({TOPICS.publishes: {"0": end}}))
+
+
+@pytest.fixture(autouse=True)
+def cluster(monkeypatch):
+    return FakeCluster(monkeypatch)
+
+
+@pytest.fixture
+def router(tmp_path):
+    return Router(tmp_path)
+
+
+def test_a_restart_continues_the_generation_with_a_new_producer(cluster, router):
+    router.commit(300)
+    cluster.start = 200
+    before = router.plan
+    assert router.restart() == before.generation
+    assert router.plan.producer_id != before.producer_id
+
+
+def test_offsets_that_retention_has_deleted_are_skipped(cluster, router, caplog):
+    router.commit(300)
+    cluster.start = 500
+    generation = router.new_process()
+    assert (generation.number, generation.starts) == (3, {0: 500})
+    assert "200 records" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "cause"), [("end", 200, "ends at 200"), ("topic_id", "new", "recreated")]
+)
+def test_a_checkpoint_of_another_log_is_rejected(cluster, router, field, value, cause):
+    router.roll_over(150)
+    router.commit(300)
+    setattr(cluster, field, value)
+    for _ in range(2):
+        with pytest.raises(CheckpointError, match=cause):
+            router.new_process()
+
+
+@pytest.mark.parametrize("state", [OFFLINE, Replicas(1, 2)])
+def test_an_unavailable_topic_keeps_its_offsets_until_it_has_its_backlog(cluster, router, state):
+    producer = router.plan.producer_id
+    router.roll_over(200)
+    assert router.plan.producer_id == producer
+    cluster.topics[APP] = state
+    assert router.is_outdated()
+    assert router.roll_over().paused == {APP: {0: 200}}
+    assert router.plan.producer_id != producer
+    assert router.roll_over(600).starts == {0: 600}
+    assert router.new_process().paused == {APP: {0: 200}}
+    assert not router.is_outdated()
+    cluster.topics[APP] = HEALTHY
+    assert router.is_outdated()
+    resuming = router.roll_over(700)
+    assert (resuming.starts, resuming.offsets, resuming.paused) == ({0: 200}, {0: 700}, {})
+    assert router.new_process() == resuming
+    assert router.roll_over(800).starts == {0: 800}
+
+
+def test_a_second_outage_during_the_backlog_loses_none_of_it(cluster, router):
+    cluster.topics[APP] = OFFLINE
+    router.roll_over()
+    cluster.topics[APP] = HEALTHY
+    router.roll_over(700)
+    router.commit(300)
+    cluster.topics[APP] = OFFLINE
+    generation = router.restart()
+    assert (generation.starts, generation.paused) == ({0: 700}, {APP: {0: 300}})
+
+
+@pytest.mark.parametrize(
+    ("source", "target"), [(HEALTHY, Replicas(2, 3)), (HEALTHY, Replicas(1, 1)), (OFFLINE, OFFLINE)]
+)
+def test_a_writable_topic_or_an_outage_of_the_cluster_pauses_nothing(cluster, router, source, target):
+    cluster.topics = {TOPICS.publishes: source, APP: target}
+    assert not router.is_outdated()
+
+
+def test_a_short_outage_pauses_nothing(cluster, router, monkeypatch):
+    monkeypatch.setattr("routing.target_watch.GRACE_SECONDS", 3_600)
+    cluster.topics[APP] = OFFLINE
+    assert not router.is_outdated()
+
+
+@pytest.mark.parametrize("replace_query", [Router.restart, Router.roll_over])
+@pytest.mark.parametrize(("ends", "start"), [((), 1_000), ((1_100, 1_200, 1_300), 1_200)])
+def test_a_recreated_topic_gets_all_since_it_was_last_but_once_missing(
+    cluster, router, replace_query, ends, start
+):
+    del cluster.topics[APP]
+    router.roll_over(900)
+    for cluster.end in ends:
+        assert not router.is_outdated()
+    cluster.end, cluster.topics[APP] = 2_000, HEALTHY
+    router.commit(2_000)
+    assert router.is_outdated()
+    assert replace_query(router).resumed == {APP: {0: start}}
+    assert not router.is_outdated()

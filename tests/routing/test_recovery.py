@@ -1,0 +1,68 @@
+"""The router on Spark and Kafka when records or topics disappear."""
+
+import pytest
+from confluent_kafka import TopicPartition
+
+from routing.generations import Generation, GenerationFolder
+from tests.routing.running import running_router
+
+pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
+
+
+def wait_for(broker, topic, payload):
+    assert any(record.value == payload for record in broker.records(topic, seconds=120))
+
+
+def wait_until(router, condition):
+    while not condition():
+        assert not router.errors
+        router.thread.join(0.1)
+
+
+def publish(broker, payload):
+    broker.publish("a", payload)
+    broker.flush()
+
+
+@pytest.fixture
+def downlink(broker):
+    broker.create_nodes("n1")
+    broker.subscribe("c1", "a", "n1")
+    return broker.topics.downlink("n1")
+
+
+@pytest.fixture
+def application(broker):
+    topic = broker.topics.of_application("app1")
+    broker.create(topic)
+    broker.subscribe("app1", "a", "n1", qos=1, kind="app", target="app1")
+    return topic.name
+
+
+def test_a_deleted_topic_does_not_block_later_batches(spark, broker, tmp_path, downlink, application):
+    publish(broker, b"before")
+    with running_router(spark, broker, tmp_path) as router:
+        wait_for(broker, application, b"before")
+        broker.delete(application)
+
+        def is_noticed():
+            publish(broker, b"during")
+            return application in router.supervisor.plan.missing
+
+        wait_until(router, is_noticed)
+        # A commit flushes the producer, so it never happens while that holds a record for the deleted topic.
+        commits = set(tmp_path.glob("checkpoint/*/commits/[0-9]*"))
+        wait_until(router, lambda: set(tmp_path.glob("checkpoint/*/commits/[0-9]*")) - commits)
+        publish(broker, b"after")
+        wait_for(broker, downlink, b"after")
+
+
+def test_real_time_mode_skips_what_retention_has_deleted(spark, broker, tmp_path, downlink):
+    GenerationFolder(str(tmp_path / "checkpoint")).put_in_charge(Generation(2, {0: 0, 1: 0}))
+    publish(broker, b"expired")
+    everything = [TopicPartition(broker.topics.publishes, number, -1) for number in range(2)]
+    for deleted in broker.admin.delete_records(everything).values():
+        deleted.result()
+    publish(broker, b"kept")
+    with running_router(spark, broker, tmp_path):
+        wait_for(broker, downlink, b"kept")

@@ -1,0 +1,107 @@
+"""I16: a hung router shows in its probes and its state record, and recovers or exits."""
+
+import itertools
+from unittest.mock import MagicMock
+
+import pytest
+
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import KafkaError, KafkaException
+from routing.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
+from routing.generations import Generation
+from routing.planning import QueryPlan
+from routing.supervision import Supervisor
+from routing.telling import describe
+from routing.watchdog import STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
+from telemetry.health import Health
+
+
+class Router:
+    def __init__(self, path, monkeypatch):
+        self.now, self.exits = 0.0, []
+        self.passage = MagicMock(**{"output_size.return_value": 7})
+        monkeypatch.setattr("routing.watchdog.Passage", lambda *_: self.passage)
+        self.supervisor = Supervisor(
+            None, None, "unused:9092", KafkaTopics(), path, str(path), query=object()
+        )
+        self.watchdog = Watchdog(self.supervisor, self.exits.append, lambda: self.now)
+        self.run(1, answers=True)
+
+    def run(self, seconds, answers=False):
+        self.passage.probe.return_value = answers
+        self.watchdog.check()
+        self.now += seconds
+        self.watchdog.check()
+
+    def restart_query(self):
+        self.supervisor.stall = None
+        self.supervisor.cold_starts += 1
+
+    def failing(self):
+        """The failing checks of liveness, readiness and the state record."""
+        both = self.supervisor, self.watchdog
+        state = describe(self.supervisor, "realtime", Health.of(reported_checks(*both)))()
+        return (
+            list(Health.of(liveness_checks(self.watchdog)).failures()),
+            list(Health.of(readiness_checks(*both)).failures()),
+            [check.name for check in state.failing],
+        )
+
+
+@pytest.fixture
+def router(tmp_path, monkeypatch):
+    return Router(tmp_path, monkeypatch)
+
+
+def test_a_stall_is_reported_until_a_restart_has_helped(router):
+    assert router.failing() == ([], [], [])
+    router.run(1)
+    assert router.failing() == ([], ["routing"], [])
+    router.run(STALL_SECONDS)
+    assert router.supervisor.stall
+    router.restart_query()
+    router.run(STOP_SECONDS)
+    assert router.failing() == (["progress"], ["routing"], ["routing"])
+    router.run(1, answers=True)
+    assert (router.failing(), router.exits) == (([], [], []), [])
+
+
+def test_a_query_that_does_not_stop_ends_the_process(router):
+    router.run(STALL_SECONDS)
+    router.run(STOP_SECONDS)
+    assert "does not stop" in router.exits[0]
+
+
+def test_a_restart_that_does_not_help_ends_the_process(router):
+    router.run(STALL_SECONDS)
+    router.restart_query()
+    router.run(START_SECONDS)
+    assert "did not help" in router.exits[0]
+
+
+@pytest.mark.parametrize("cause", ["backlog", "kafka", "start"])
+def test_other_delays_fail_readiness_only(router, cause):
+    if cause == "backlog":
+        router.passage.output_size.side_effect = itertools.count()
+    elif cause == "kafka":
+        router.passage.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
+    else:
+        router.restart_query()
+    router.run(3 * STALL_SECONDS)
+    assert router.failing()[:2] == ([], ["routing"])
+    assert (router.supervisor.stall, router.exits) == (None, [])
+
+
+def test_without_a_gateway_a_running_query_is_enough(router):
+    router.passage.has_node.return_value = False
+    router.run(START_SECONDS)
+    assert router.failing() == ([], [], [])
+    router.supervisor.query = None
+    assert router.failing() == ([], ["query"], [])
+
+
+def test_paused_topics_and_failing_rollovers_are_reported(router):
+    router.supervisor.plan = QueryPlan(generation=Generation(2, {0: 5}, paused={"app": {0: 1}}))
+    for _ in range(REPORT_ROLLOVERS):
+        router.supervisor.chronicle.rollover_failed("no memory")
+    assert router.failing() == ([], [], ["targets", "rollover"])
