@@ -30,9 +30,14 @@ from admin.stack.jars import connector_jars
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
 from edge.mqtt.packets import Connect, Subscription
+from kafkaio import KafkaConnection
+from kafkaio.spark import spark_options
+from routing.connection_options import connection_options
 from routing.sources import register_sources
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+kafka = KafkaConnection.load(stack["kafka"], stack.get("kafka_config"))
+topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
 first, last = stack["mqtt"][0], stack["mqtt"][-1]
 stack["mqtt"]
 
@@ -73,7 +78,9 @@ clients = [
 # Read anew whenever a query runs. Three clients are three rows: a row is a filter and a gateway, not a client.
 
 # %%
-routes = spark.read.format("mqtt_routes").option("kafka", stack["kafka"]).load()
+routes = (
+    spark.read.format("mqtt_routes").options(**connection_options(kafka), topic_prefix=topics.prefix).load()
+)
 ours = routes.where(F.col("route_key").startswith("notebook/"))
 ours.select("route_key", "shape", "kind", "node", "table_version").show(truncate=False)
 
@@ -102,8 +109,8 @@ received = [await asyncio.wait_for(inbox.get(), 60) for _ in clients]
 # %%
 records = (
     spark.read.format("kafka")
-    .option("kafka.bootstrap.servers", stack["kafka"])
-    .option("subscribe", KafkaTopics().downlink(last["node"]))
+    .options(**spark_options(kafka))
+    .option("subscribe", topics.downlink(last["node"]))
     .option("includeHeaders", "true")
     .load()
     .where(F.col("value") == F.lit(b"-3"))

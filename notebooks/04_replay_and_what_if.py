@@ -68,7 +68,8 @@ sorted(message.topic for message in received)
 # `messages` gives the records between two moments, as Kafka has them; `read_messages` shows them with typed columns.
 
 # %%
-replay = Replay(spark, stack["kafka"])
+topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
+replay = Replay(spark, stack["kafka"], topics, kafka_config=stack.get("kafka_config"))
 records = replay.messages().where(F.col("key").cast("string").startswith("replay/"))
 columns = [
     "partition",
