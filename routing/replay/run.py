@@ -112,8 +112,8 @@ def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[
     """Replay, or go on with a replay; returns the Kafka topics that it leads to when all is written.
 
     Raises:
-        ReplayError: It would write to the topics that gateways read; the folder is another replay's; Kafka refuses a
-            topic.
+        ReplayError: It would write to the topics that gateways read, or the folder is another replay's.
+        KafkaNotReadyError: Kafka rejects a topic.
         MomentError, RouteTableError: As `ReplayFolder.choose`.
     """
     if request.into == request.source:
