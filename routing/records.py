@@ -10,6 +10,7 @@ from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
 from kafkaio import Kafka
+from kafkaio.connection import resolve
 from kafkaio.spark import spark_options
 from kafkaio.spark_timeouts import failover_options
 
@@ -53,6 +54,11 @@ def stream_publishes(
     options = source_options(bootstrap, topics)
     if offsets is not None:
         options["startingOffsets"] = json.dumps({topics.publishes: offsets})
+    # The driver's offset query waits for a lost leader until the API timeout (60 s by default); only Spark's retry
+    # finds the new one. Micro-batch tasks use the same timeout without a retry, so theirs must outlast an election.
+    options["kafka.default.api.timeout.ms"] = str(resolve(bootstrap).timeout_ms * (3 if bounded else 1))
+    options["fetchOffset.numRetries"] = "5"
+    options["fetchOffset.retryIntervalMs"] = "100"
     if bounded:
         options["maxOffsetsPerTrigger"] = str(OFFSETS_PER_BATCH)
     return spark.readStream.format("kafka").options(**options).load()
