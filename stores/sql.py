@@ -226,7 +226,8 @@ def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
 def _lock_position(connection: Connection, partition: int) -> int | None:
     """Where the partition stands, for this transaction alone until it ends."""
     locked = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
-    return connection.scalar(locked)
+    next_offset: int | None = connection.scalar(locked)
+    return next_offset
 
 
 def _write_position(connection: Connection, partition: int, position: Position, *, known: bool) -> None:

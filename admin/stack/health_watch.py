@@ -14,6 +14,9 @@ from kafkaio import Kafka
 
 SETTLE_SECONDS = 7.0
 """Longer than the components' reporting interval, so that a record of an earlier run is no problem."""
+STARTUP_SECONDS = 90.0
+"""The same for a component that has not started yet: a stack is ready before its sinks are."""
+_NOT_STARTED = ("starting", "stopped")
 _POLL_SECONDS = 0.5
 
 
@@ -34,7 +37,8 @@ class HealthChanges:
             component: kinds for component, kinds in self._reported.items() if component in since
         }
         for problem in current:
-            if now - since[problem.component] >= self._settle_seconds:
+            grace = STARTUP_SECONDS if problem.kind in _NOT_STARTED else self._settle_seconds
+            if now - since[problem.component] >= grace:
                 kinds = self._reported.setdefault(problem.component, set())
                 if problem.kind not in kinds:
                     kinds.add(problem.kind)
