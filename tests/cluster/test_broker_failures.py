@@ -1,0 +1,26 @@
+"""A short version of the chaos run on three brokers."""
+
+import pytest
+
+from admin.stack.embedded import StackOptions, embedded_stack
+from bench.chaos.broker_failures import BrokerFailures
+from bench.chaos.faults import STOP
+from bench.chaos.plan import GATEWAY_SETTINGS, Options
+from bench.chaos.report import closing_line
+
+pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+
+
+async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster, unique, tmp_path):
+    prefix = unique("chaos")
+    connection = secured_cluster.restricted(prefix)
+    options = StackOptions(
+        tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=GATEWAY_SETTINGS
+    )
+    with embedded_stack(options) as stack:
+        outcome = await BrokerFailures(
+            stack, Options(publishers=4), print, secured_cluster, [(1, STOP, 25)]
+        ).run()
+    assert outcome.holds, closing_line(outcome)
+    assert all(verdict.delivered for verdict in outcome.verdicts)
+    assert [log.name for log in tmp_path.glob("logs/*") if secured_cluster.password in log.read_text()] == []
