@@ -19,6 +19,7 @@ from contracts.kafka_topics import validate_node
 ROUTER_KEY = b"router"
 SESSION_SINK = "sluicemq-sink"
 """The name of the sink of persistent sessions; the other sinks are optional."""
+ARCHIVE_SINK, MESSAGE_SINK, STATISTICS_SINK = "sluicemq-archive", "sluicemq-messages", "sluicemq-statistics"
 _GATEWAY = "gateway/"
 _SINK = "sink/"
 _INTERVALS = 3

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pyspark.sql import DataFrame, SparkSession
 
 from kafkaio import Kafka, KafkaError, KafkaException
+from kafkaio.connection import resolve
 from kafkaio.offsets import Offsets
 from kafkaio.spark import spark_options
 from kafkaio.spark_timeouts import failover_options
@@ -80,6 +81,9 @@ def stream_log(
     options = {
         **spark_options(bootstrap),
         **failover_options(bootstrap),
+        # The driver's offset query waits this long for a frozen leader before Spark retries it. Tasks use the same
+        # timeout without a retry, so it must outlast an election.
+        "kafka.default.api.timeout.ms": str(3 * resolve(bootstrap).timeout_ms),
         "subscribe": topic,
         "includeHeaders": "true",
         # The store's positions are the authority; the query's own checkpoint is thrown away.

@@ -23,6 +23,8 @@ from telemetry.version import installed_version
 INTERVAL_SECONDS = 5.0
 GRACE_MS = 15_000
 """How long a check may fail unreported: longer than a leader election. A failed batch is reported at once."""
+STARTUP_MS = 90_000
+"""How long a sink may take to start its first query."""
 _FLUSH_SECONDS = 3.0
 _URL_LOGIN = re.compile(r"(?<=://)\S+@")
 
@@ -65,9 +67,16 @@ class StatusReporter:
 
     def _run(self) -> None:
         while not self._closing.is_set():
-            checks = state_record.failing_checks(self._health.failing())
-            lasting = [check for check in checks if epoch_ms() - check.since_ms >= GRACE_MS]
-            self._publish(self._batch_failure() or lasting)
+            if failing := self._batch_failure():
+                self._publish(failing)
+            elif self._state.state == "running":
+                checks = state_record.failing_checks(self._health.failing())
+                self._publish([check for check in checks if epoch_ms() - check.since_ms >= GRACE_MS])
+            # A normal startup is not reported: in a crash loop, that would overwrite the last failure.
+            elif epoch_ms() - self._state.started_at_ms >= STARTUP_MS:
+                self._publish(
+                    [FailingCheck("query", "it has not started; see its log", self._state.started_at_ms)]
+                )
             self._closing.wait(INTERVAL_SECONDS)
 
     def _batch_failure(self) -> list[FailingCheck]:

@@ -79,8 +79,6 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
             yield _problem(who, "failed", f"has exited: {'; '.join(one.reason for one in state.failing)}")
         elif state.failing:
             yield from _failing(who, state.failing)
-        elif state.state == "starting":  # which is all that a sink in a crash loop may ever report
-            yield _problem(who, "starting", "is starting and does not write yet")
         elif state.state == "stopped" and state.name == SESSION_SINK:
             yield _problem(who, "stopped", "is stopped: persistent sessions resume more slowly until it runs")
 

@@ -28,6 +28,7 @@ from admin.stack.metrics import MetricsPorts
 from admin.stack.ports import LOOPBACK, free_ports, require_free
 from admin.stack.router import router_part, slots_for
 from admin.stack.sink import Sinks, check_stores, sink_part
+from admin.stack.sink_announcement import announce_sinks
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.stack_kafka import DEFAULT_PARTITIONS, StackKafka
 from admin.stack.supervisor import Part, Supervisor
@@ -217,6 +218,9 @@ def embedded_stack(
             bootstrap = stack_kafka.connection.bootstrap
             if administered:
                 launcher.start(administered.part(bootstrap, sinks.urls))
+            announce_sinks(
+                stack_kafka.connection, stack_kafka.topics.states, sinks, forget_others=broker is not None
+            )
             if sinks:
                 # Last, and not waited for: nobody needs sinks to be quick, and their start takes CPU from all others.
                 launcher.start(sink_part(data, bootstrap, sinks, cluster=cluster))

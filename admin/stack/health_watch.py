@@ -14,9 +14,6 @@ from kafkaio import Kafka
 
 SETTLE_SECONDS = 7.0
 """Longer than the components' reporting interval, so that a record of an earlier run is no problem."""
-STARTUP_SECONDS = 90.0
-"""The same for a component that has not started yet: a stack is ready before its sinks are."""
-_NOT_STARTED = ("starting", "stopped")
 _POLL_SECONDS = 0.5
 
 
@@ -37,8 +34,7 @@ class HealthChanges:
             component: kinds for component, kinds in self._reported.items() if component in since
         }
         for problem in current:
-            grace = STARTUP_SECONDS if problem.kind in _NOT_STARTED else self._settle_seconds
-            if now - since[problem.component] >= grace:
+            if now - since[problem.component] >= self._settle_seconds:
                 kinds = self._reported.setdefault(problem.component, set())
                 if problem.kind not in kinds:
                     kinds.add(problem.kind)

@@ -15,6 +15,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
+from contracts.state_record import ARCHIVE_SINK
 from kafkaio import Kafka
 from kafkaio.arguments import parsed_kafka
 from sinks.archive.compaction import CompactionSettings
@@ -136,7 +137,7 @@ def archive_sink(settings: Settings) -> Sink:
     """The sink."""
     needs = {**SPARK_SETTINGS, **DELTA_SETTINGS} if settings.format == ArchiveFormat.DELTA else SPARK_SETTINGS
     return Sink(
-        "sluicemq-archive",
+        ARCHIVE_SINK,
         needs,
         lambda spark, started: supervised(spark, settings, started),
         settings.interval_ms,

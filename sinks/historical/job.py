@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
+from contracts.state_record import STATISTICS_SINK
 from sinks.historical.rows import HistoricalFormat, historical_columns
 from sinks.row_destination import RowSink, parse_row_sink
 from sinks.running import run_sink
@@ -26,7 +27,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
         URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(
-        "sluicemq-statistics",
+        STATISTICS_SINK,
         given.kafka,
         given.topics.historical,
         HistoricalFormat(given.database),

@@ -10,6 +10,8 @@ import pytest
 from admin.cluster.problems import problems
 from admin.cluster.states import StateReader
 from admin.stack.health_watch import watching_health
+from admin.stack.sink import Sinks
+from admin.stack.sink_announcement import announce_sinks
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.errors import KafkaAccessError
 from sinks import job, running, status_reporter, supervision
@@ -56,6 +58,27 @@ def test_a_crash_at_startup_is_reported_without_secrets(cluster, session):
         )
 
 
+def test_a_sink_of_the_stack_that_never_reports_becomes_a_warning(cluster):
+    for sinks in (Sinks(archive="of an earlier run"), Sinks(store="unused")):
+        announce_sinks(cluster.bootstrap, TOPICS.states, sinks, forget_others=True)
+    with closing(StateReader(cluster.bootstrap, TOPICS.states)) as reader:
+        assert reader.wait()
+        assert "Sink" not in warnings(reader)
+        reader.view.clock = lambda: time.monotonic() + 100
+        assert "Sink sluicemq-sink has not reported" in warnings(reader)
+        assert "archive" not in warnings(reader)
+
+
+def test_a_startup_that_hangs_is_reported(cluster, monkeypatch):
+    monkeypatch.setattr(status_reporter, "STARTUP_MS", 0)
+    reporter = StatusReporter(cluster.bootstrap, TOPICS.states, "archive")
+    try:
+        with closing(StateReader(cluster.bootstrap, TOPICS.states)) as reader:
+            eventually(lambda: "it has not started" in warnings(reader))
+    finally:
+        reporter.close(None)
+
+
 def test_denied_access_ends_the_job_before_spark_starts(cluster, session, capsys):
     running.check_access.side_effect = KafkaAccessError("wrong password")
     assert job.main(["--kafka", cluster.bootstrap, "--store", "unused"]) == 1
@@ -93,6 +116,7 @@ def test_a_check_is_reported_once_it_has_outlasted_an_election(cluster):
     with closing(StateReader(cluster.bootstrap, TOPICS.states)) as reader:
         try:
             reporter.watch(MagicMock(checks=checks, supervisor=MagicMock(progress=Progress(), restarts=0)))
+            reporter.started()
             eventually(lambda: "it is behind" in warnings(reader))
             assert "brief" not in warnings(reader)
         finally:

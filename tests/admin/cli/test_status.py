@@ -111,7 +111,7 @@ def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monk
 @pytest.mark.parametrize(
     ("name", "state", "expected"),
     [
-        ("archive", "starting", 1),
+        ("archive", "starting", 0),
         ("archive", "failed", 1),
         ("archive", "stopped", 0),
         (SINK.name, "stopped", 1),

@@ -1,0 +1,35 @@
+"""Lists a stack's sinks in `tbmq.sys.state` before they start, so that one that never gets to report is noticed."""
+
+from __future__ import annotations
+
+import logging
+
+from admin.clients.writing import Writer
+from admin.stack.sink import Sinks
+from contracts import state_record
+from contracts.state_record import SinkState
+from contracts.wall_clock import epoch_ms
+from kafkaio import Kafka, KafkaException
+
+_INTERVAL_SECONDS = 30.0
+"""Readers allow three intervals, so a sink has 90 s to start."""
+
+_log = logging.getLogger(__name__)
+
+
+def announce_sinks(kafka: Kafka, topic: str, sinks: Sinks, *, forget_others: bool) -> None:
+    """Report the sinks as starting. With `forget_others`, remove those that only an earlier run had."""
+    destinations = {
+        state_record.SESSION_SINK: sinks.store,
+        state_record.ARCHIVE_SINK: sinks.archive,
+        state_record.MESSAGE_SINK: sinks.message_store,
+        state_record.STATISTICS_SINK: sinks.statistics,
+    }
+    writer, now_ms = Writer(kafka), epoch_ms()
+    try:
+        for name, destination in destinations.items():
+            key, value = state_record.encode(SinkState(name, now_ms, _INTERVAL_SECONDS, now_ms, "starting"))
+            if destination or forget_others:
+                writer.write(topic, key, value if destination else None)
+    except KafkaException as error:
+        _log.warning("Cannot list the sinks in %s; they appear once they report: %s", topic, error)
