@@ -171,7 +171,9 @@ class _Member(Generic[State]):
         self._stalls.begin(_MEMBERSHIP, f"cannot join the group {self._spec.group} on {self._spec.topic}")
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        consumer.incremental_assign(partitions)
+        # Any explicit offset will do: it avoids lookups that would race with the seek after loading.
+        consumer.incremental_assign([TopicPartition(one.topic, one.partition, 0) for one in partitions])
+        consumer.pause(partitions)
         self._assignment.add(one.partition for one in partitions)
         self._has_joined = True
         self._stalls.end(_MEMBERSHIP)

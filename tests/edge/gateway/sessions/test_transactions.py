@@ -16,7 +16,7 @@ from contracts.session_event import Subscription
 from edge.gateway.sessions.effects import Answer, Effect, Reply, Subscribe
 from edge.gateway.sessions.transactions import Transactions
 from kafkaio import destinations
-from kafkaio.clients import new_consumer
+from kafkaio.clients import new_admin, new_consumer
 from kafkaio.destinations import Destinations
 from kafkaio.groups.role import GroupBatch
 from kafkaio.transactions import fencing_producer
@@ -36,8 +36,9 @@ TOPICS = KafkaTopics("tx")
 @pytest.fixture
 def brokers():
     with closing(MockCluster()) as cluster:
+        creator = new_admin(cluster.bootstrap, {"allow.auto.create.topics": True})
         for topic in (*TOPICS.shared(), *TOPICS.of_node("gw1"), *TOPICS.of_node("gw2")):
-            cluster.create(topic.name, 4)
+            creator.list_topics(topic.name, timeout=60)
         yield cluster
 
 
