@@ -16,14 +16,18 @@ from admin.stack.kafka import SECONDS_TO_START, STARTED, broker_command, storage
 from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.certificates import write_certificates
-from kafkaio import ElectionType, KafkaConnection, KafkaException
+from kafkaio import KafkaConnection, KafkaException
 from kafkaio.acls import required_acls
 from kafkaio.clients import new_admin
+from kafkaio.python_admin import new_python_admin
 
 BROKERS = (1, 2, 3)
 ADMIN, USER = "admin", "sluicemq"
 _SECURITY = "org.apache.kafka.common.security"
 _SECONDS_TO_SYNC = 180.0
+_PREFERRED_ELECTION = 0
+_QUICK_JIT = "-XX:TieredStopAtLevel=1"
+"""The brokers restart every few minutes, and their optimizing compilers would occupy a small machine throughout."""
 
 Customize = Callable[[dict[str, str]], Mapping[str, str]]
 """Given one broker's properties, returns those to add or replace."""
@@ -79,7 +83,7 @@ class SecuredKafka:
     def start(self, *brokers: int) -> None:
         """Start brokers and wait until they accept clients."""
         for broker in brokers:
-            command = broker_command(self._file(broker), 768, *self._java_options)
+            command = broker_command(self._file(broker), 768, _QUICK_JIT, *self._java_options)
             self._running[broker] = Supervisor(self.folder / "logs")
             self._running[broker].start(Part(f"kafka{broker}", command, marks=(STARTED,), patience=60))
         for broker in brokers:
@@ -117,8 +121,8 @@ class SecuredKafka:
 
     def elect_preferred_leaders(self) -> None:
         """Give restarted brokers their partitions back now; Kafka would do so within five minutes."""
-        admin = new_admin(self.connection)
-        admin.elect_leaders(ElectionType.PREFERRED, request_timeout=60).result()
+        with new_python_admin(self.connection, 60) as admin:
+            admin.elect_leaders(_PREFERRED_ELECTION, raise_errors=False)
 
     def close(self) -> None:
         """Kill all brokers: the last ones could not shut down in order, without a quorum."""

@@ -6,7 +6,6 @@ The client classes are exported for type annotations. Construct clients with `ka
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
-    ElectionType,
     KafkaError,
     KafkaException,
     Message,
@@ -24,7 +23,6 @@ __all__ = [
     "AdminClient",
     "ConfigResource",
     "Consumer",
-    "ElectionType",
     "Kafka",
     "KafkaConnection",
     "KafkaError",

@@ -30,7 +30,7 @@ def required_acls(principal: str, prefix: str) -> list[AclBinding]:
     needed = [
         (ResourceType.TOPIC, prefix, ("READ", "WRITE", "CREATE", "DELETE", "DESCRIBE_CONFIGS")),
         (ResourceType.GROUP, prefix, ("READ",)),
-        (ResourceType.GROUP, READER_GROUP, ("DESCRIBE",)),
+        (ResourceType.GROUP, "sluicemq-", ("READ",)),
         (ResourceType.TRANSACTIONAL_ID, prefix, ("WRITE",)),
     ]
     return [
