@@ -16,6 +16,7 @@ from kafkaio import NewTopic
 from kafkaio.clients import new_admin, new_producer
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.topics import create_topics
+from kafkaio.transactions import fencing_producer
 from tests.edge.gateway.sessions.test_cluster import join
 from tests.edge.gateway.shares.test_dispatcher import GROUP, Members
 
@@ -84,7 +85,7 @@ async def test_a_frozen_coordinator_costs_no_gateway_its_clients(deployment, cap
     assert "is lost" not in caplog.text
 
 
-async def test_a_node_whose_topics_are_offline_stops_no_other(deployment):
+async def test_a_node_whose_topics_are_offline_stops_no_other(deployment, caplog):
     admin = new_admin(deployment.kafka)
     unreplicated = [
         NewTopic(one.name, 1, replica_assignment=[[3]]) for one in deployment.topics.of_node("gw2")
@@ -92,12 +93,18 @@ async def test_a_node_whose_topics_are_offline_stops_no_other(deployment):
     for created in admin.create_topics(unreplicated).values():
         created.result()
     healthy, offline = await deployment.start("gw1", "gw2")
+    # The worst moment: a transaction under the dispatcher's id has already written to that node.
+    caught = await asyncio.to_thread(fencing_producer, deployment.kafka, f"{deployment.topics.shares}-0")
+    caught.begin_transaction()
+    caught.produce(deployment.topics.share_downlink("gw2"), b"never committed")
+    assert await asyncio.to_thread(caught.flush, 60) == 0
     deployment.freeze(3)
     waiting = [asyncio.create_task(join(offline, f"waiting{number}")) for number in range(4)]
     await deployment.deliver(4)
     await asyncio.gather(*(join(healthy, f"new{number}") for number in range(8)))
     log.info("Connected")
     assert not any(member.serving.done() for member in deployment.connected)
+    assert "spare id" in caplog.text
     for task in waiting:
         task.cancel()
     await asyncio.gather(*waiting, return_exceptions=True)
