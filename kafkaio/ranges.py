@@ -14,11 +14,16 @@ from kafkaio.batches import READER_SETTINGS, last_per_key, offset_of, poll_batch
 from kafkaio.clients import new_consumer
 from kafkaio.connection import Kafka
 
-_BATCH = 500  # records; few enough to stay in the CPU cache and below the garbage collector's threshold
+_BATCH = 500  # records; batches of 2,000 are slower
 _POLL = 0.1  # seconds between checks for cancellation
 _NEAR = 200  # offsets that are cheaper to read past than to seek past
-# The end of a partition is reported by an empty fetch, which also delays the next range.
-_SETTINGS = READER_SETTINGS | {"fetch.wait.max.ms": 10}
+_SETTINGS = READER_SETTINGS | {
+    "fetch.wait.max.ms": 10,  # an empty fetch reports the end of a partition, and delays the next range
+    # A prefetched record takes several hundred bytes however small it is. Larger records are still fetched.
+    "queued.min.messages": 20_000,
+    "fetch.message.max.bytes": 512 << 10,
+    "fetch.queue.backoff.ms": 2,
+}
 
 
 class RangeReader:

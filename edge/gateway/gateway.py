@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable
 from contextlib import closing
 from typing import TYPE_CHECKING, Protocol
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+_HEAD_START = 10.0  # the most seconds that delayed messages wait for sessions and shares to load
 _FAREWELL = 5.0  # seconds for what clients leave behind to reach Kafka, and the same again for what is left
 
 
@@ -65,6 +67,7 @@ class Gateway:
         """
         self.config = config
         self.counters = Counters()
+        self._delayed_start: asyncio.Task[None] | None = None
         self.outbox = Outbox()
         self.limits = config.mqtt_limits
         self.listeners = Listeners(config, self._connection, self.counters)
@@ -200,11 +203,19 @@ class Gateway:
         owner = self._part.owner
         for role in (owner, self.dispatcher, self.delayed):
             role.start()
+        self._delayed_start = asyncio.create_task(self._start_delayed())
         if not await asyncio.to_thread(owner.liveness.joined.wait, START_TIMEOUT):
             raise KafkaNotReadyError(
                 f"Cannot join the consumer group {group_of(self.config.topic_prefix)} at {self.config.connection}. "
                 "Check that all brokers are reachable, and that they allow SLUICEMQ_SESSION_TIMEOUT_SEC."
             )
+
+    async def _start_delayed(self) -> None:
+        """Loads compete for the interpreter, so those that clients wait for go first."""
+        deadline = time.monotonic() + _HEAD_START
+        for worker in (self._part.owner.worker, self.dispatcher.worker):
+            await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
+        self.delayed.timekeeper.start()
 
     async def _caught_up(self) -> None:
         """Read the logs that a gateway has to know, as far as they reach now."""
@@ -228,6 +239,8 @@ class Gateway:
         """Take no more clients, send the ones here away, and end what belongs to them in Kafka."""
         way_in, delivery, part, report = self._way_in, self._delivery, self._part, self._report
         self.listeners.close()
+        if self._delayed_start is not None:
+            self._delayed_start.cancel()
         way_in.probing.stop()
         report.system.stop()
         part.pulse.stop()

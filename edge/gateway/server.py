@@ -49,6 +49,9 @@ async def serve(config: GatewayConfig) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
+    # Records make several objects each and hardly a cycle: at Python's own threshold, collecting took a tenth of the
+    # busy loop's time, and more while loading the logs.
+    gc.set_threshold(50_000, 20, 50)
     observed = Observed(config)
     observed.open()
     gateway = Gateway(config, on_fatal=_crash)
@@ -60,11 +63,9 @@ async def serve(config: GatewayConfig) -> None:
         raise
     observed.started()
     reload_on_hangup(gateway.listeners)
-    # What start-up made lives as long as the process, so collections need not look at it again. Publishes make several
-    # objects each and hardly a cycle: at Python's own threshold, collecting took a tenth of the busy loop's time.
+    # What start-up made lives as long as the process, so collections need not look at it again.
     gc.collect()
     gc.freeze()
-    gc.set_threshold(50_000, 20, 50)
     await stopping.wait()
     log.info("stopping %s", config.node)
     await gateway.stop()

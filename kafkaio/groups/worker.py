@@ -38,6 +38,7 @@ _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
     "coordinator.query.interval.ms": 1_000,  # a frozen coordinator sends no error that would prompt a query
     "fetch.queue.backoff.ms": 10,
+    "fetch.wait.max.ms": 100,  # a partition that has just loaded waits for the fetch in flight
 }
 
 
@@ -48,6 +49,8 @@ class GroupWorker(Generic[State]):
         """Args: `after` is a worker with the same transactional ids, which has to end before this one joins."""
         self.stopping = threading.Event()
         """Set it to stop without waiting."""
+        self.loaded = threading.Event()
+        """Set once the first assignment has been loaded, or by `stop`."""
         self._spec, self._role, self._after = spec, role, after
         self._stalls = Stalls(spec.name, spec.retriable)
         self._thread = threading.Thread(target=self._run, name=spec.name, daemon=True)
@@ -59,6 +62,7 @@ class GroupWorker(Generic[State]):
     def stop(self) -> None:
         """Finish the current batch and leave the group, so that others take over at once. Blocks."""
         self.stopping.set()
+        self.loaded.set()
         if self._thread.is_alive():
             self._thread.join()
 
@@ -76,7 +80,7 @@ class GroupWorker(Generic[State]):
             settings["group.instance.id"] = uuid.uuid4().hex
             try:
                 with closing(new_consumer(spec.kafka, settings, logged=True)) as consumer:
-                    _Member(spec, self._role, consumer, self._stalls).run(self.stopping)
+                    _Member(spec, self._role, consumer, self._stalls).run(self.stopping, self.loaded)
             except Exception as error:
                 self._stalls.failed([_MEMBERSHIP], f"left the group {spec.group}", error)
                 self._role.rebalanced(is_lost=True)
@@ -92,13 +96,15 @@ class _Member(Generic[State]):
         self._processing: Future[None] | None = None
         self._has_joined = False
 
-    def run(self, stopping: threading.Event) -> None:
+    def run(self, stopping: threading.Event, loaded: threading.Event) -> None:
         self._await_assignment()
         self._consumer.subscribe(
             [self._spec.topic], on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost
         )
         try:
             while not stopping.is_set():
+                if self._has_joined and self._assignment.is_settled:
+                    loaded.set()
                 self._step()
         finally:
             self._processor.shutdown()

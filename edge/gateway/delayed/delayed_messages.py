@@ -37,10 +37,9 @@ class DelayedMessages:
         self.timekeeper = Timekeeper(setting, headers)
 
     def start(self) -> None:
-        """Begin to count and to publish."""
+        """Begin to count. Publishing begins with `timekeeper.start`."""
         if self._reader:
             self._reader.start()
-        self.timekeeper.start()
 
     def stop(self) -> None:
         """Publish no more: others take over at once. It blocks."""

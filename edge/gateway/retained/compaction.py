@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from contracts.errors import RecordError
+from contracts.routed_record import decode_id
 from kafkaio import Message
 from kafkaio.batches import offset_of
 
@@ -14,25 +16,34 @@ def compact_retained(batches: Iterable[list[Message]]) -> list[Message]:
 
     They differ when two gateways appended out of publish order; the tail needs both to see that and repair it.
     """
-    winners: dict[bytes | None, tuple[bytes, int, Message]] = {}
+    highest: dict[bytes | None, bytes] = {}
     last: dict[bytes | None, Message] = {}
+    overtaken: dict[bytes | None, Message] = {}
     for records in batches:
         for record in records:
             key = record.key()
-            last[key] = record
             headers: Any = record.headers()
-            try:  # `decode_id`, inlined: calls took a third of this loop, which dominates a gateway's start
-                partition, _, digits = headers[-1][1].partition(b":")
-                offset = int(digits)
-            except (TypeError, IndexError, AttributeError, ValueError):
-                continue
-            winner = winners.get(key)
-            if (
-                winner is None
-                or offset > winner[1]
-                or partition != winner[0]
-                or (offset == winner[1] and not record.value())  # the tombstone of an expired message
-            ):
-                winners[key] = partition, offset, record
-    overtaken = [record for key, (_, _, record) in winners.items() if record is not last[key]]
-    return sorted([*overtaken, *last.values()], key=offset_of)
+            id = (headers and headers[-1][1]) or b""
+            known = highest.get(key, b"")
+            # This loop dominates a gateway's start. Ids of equal length need no parsing to be compared.
+            if (id > known and len(id) == len(known)) or _supersedes(id, known, record):
+                highest[key] = id
+                if overtaken:
+                    overtaken.pop(key, None)
+            elif known:
+                overtaken.setdefault(key, last[key])
+            last[key] = record
+    return sorted([*overtaken.values(), *last.values()], key=offset_of)
+
+
+def _supersedes(id: bytes, known: bytes, record: Message) -> bool:
+    try:
+        partition, offset = decode_id(id)
+    except RecordError:
+        return False
+    try:
+        known_partition, known_offset = decode_id(known)
+    except RecordError:
+        return True
+    is_expiry = offset == known_offset and not record.value()
+    return partition != known_partition or offset > known_offset or is_expiry
