@@ -16,8 +16,8 @@ GROUPS = {
     "tests/live/": SHARED_STACK,
     "tests/notebooks/": SHARED_STACK,
     "tests/admin/stack/test_embedded.py": SHARED_STACK,
-    "tests/routing/": "Spark session",
-    "tests/sinks/": "Spark session",
+    "tests/routing/": "the router's Spark session",
+    "tests/sinks/": "the sinks' Spark session",
     "tests/stores/": "stores",
     "tests/identity/": "identity databases",
 }

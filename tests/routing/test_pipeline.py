@@ -181,9 +181,8 @@ def test_a_record_of_the_persisted_log_is_golden(spark: SparkSession, qos: int) 
     }  # fmt: skip
 
 
-@pytest.mark.parametrize(
-    "row",
-    [
+def test_what_cannot_be_routed_is_dropped(spark: SparkSession) -> None:
+    unroutable = [
         {"key": None},
         {"key": b""},
         {"key": b"\xff\xfe"},
@@ -200,17 +199,15 @@ def test_a_record_of_the_persisted_log_is_golden(spark: SparkSession, qos: int) 
         {"headers": [("routes", b'[{"filter":"t","kind":"device","node":"c"}]')]},
         {"headers": [("qos", b"1"), ("routes", b'[{"filter":"t","kind":"device","node":""}]')]},
         {"headers": [("qos", b"1"), ("routes", b'[{"filter":"t","kind":"node0","node":"n1"}]')]},
-    ],
-)  # fmt: skip
-def test_what_cannot_be_routed_is_dropped(spark: SparkSession, row: dict[str, Any]) -> None:
+    ]
     table = rows.routes(spark, ("x", "n1"), {"route_key": PROBE_KEY, "kind": PROBE_KIND})
     good = {"key": b"x"}
-    assert [decode_route(r.headers).offset for r in routed(rows.publishes(spark, row, good), table)] == [1]
+    found = routed(rows.publishes(spark, *unroutable, good), table)
+    assert [decode_route(row.headers).offset for row in found] == [len(unroutable)]
 
 
-@pytest.mark.parametrize(
-    "headers",
-    [
+def test_strange_headers_do_not_keep_a_message_from_its_route(spark: SparkSession) -> None:
+    cases = [
         None,
         [],
         [("routes", None)],
@@ -223,21 +220,19 @@ def test_what_cannot_be_routed_is_dropped(spark: SparkSession, row: dict[str, An
         [("routes", b'[{"filter":"x"}]')],
         [("routes", b'{"filter":"y","node":"n2"}'), ("last", b"")],
         [("a", None), ("user-property:a", b"1"), ("user-property:a", b"1")],
-    ],
-)
-def test_strange_headers_do_not_keep_a_message_from_its_route(
-    spark: SparkSession, headers: list[tuple[str, bytes | None]] | None
-) -> None:
-    found = routed(
-        rows.publishes(spark, {"key": b"x", "value": None, "headers": headers}),
-        rows.routes(spark, ("x", "n1")),
+    ]
+    publishes = rows.publishes(
+        spark, *({"key": b"x", "value": None, "headers": headers} for headers in cases)
     )
-    assert {told(row) for row in found} == {("n1", "x")}
-    assert bytes(found[0].value) == b""
-    kept = list(headers or ())
-    if kept and kept[-1][0] == h.ROUTES:
-        kept.pop()
-    assert [tuple(pair) for pair in found[0].headers[:-3]] == kept
+    records = routed(publishes, rows.routes(spark, ("x", "n1")))
+    for offset, headers in enumerate(cases):
+        found = [row for row in records if decode_route(row.headers).offset == offset]
+        assert {told(row) for row in found} == {("n1", "x")}, headers
+        assert bytes(found[0].value) == b""
+        kept = list(headers or ())
+        if kept and kept[-1][0] == h.ROUTES:
+            kept.pop()
+        assert [tuple(pair) for pair in found[0].headers[:-3]] == kept
 
 
 def test_only_the_exact_guard_counts_headers(spark: SparkSession) -> None:

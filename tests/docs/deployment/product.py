@@ -79,6 +79,8 @@ def _check_sluicemq(words: Sequence[str]) -> tuple[Mapping[str, Any], set[str]]:
         command, words = command.commands[words[0]], words[1:]
     options = command.make_context(command.name, list(words)).params
     known = {variable for option in command.params if (variable := option.envvar)}
+    if "kafka_config" in options:
+        known.add(KAFKA_CONFIG)  # KafkaConnection.load reads it, not typer.
     if command.name == "gateway":
         GatewayConfig(node=options["node"], kafka=options["kafka"])
         identity_settings.load_settings()

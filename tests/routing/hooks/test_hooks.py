@@ -200,16 +200,17 @@ def test_probes_and_system_topics_pass_by(spark: SparkSession, tmp_path: Path) -
     assert [one[:2] for one in told(found[1:])] == [("n2", "$SYS/x")]
 
 
-@pytest.mark.parametrize("topic", ["''", "'a/+'", "'#'", "'$SYS/x'", "NULL", "CAST(X'ff' AS STRING)",
-                                   "concat('a', char(0))", "repeat('x', 65536)"])  # fmt: skip
-def test_a_topic_that_hooks_may_not_make(spark: SparkSession, tmp_path: Path, topic: str) -> None:
-    table = rows.routes(
-        spark, ("#", "n1"), ("$SYS/x", "n1"), {"route_key": "a", "node": "n1", "kind": "node"}
-    )
-    by_transformation = hooks(spark, tmp_path, sql(f"SELECT CAST({topic} AS STRING) AS topic FROM messages"))  # noqa: S608
-    assert not routed(publishes(spark, {}), table, by_transformation, ALL)
-    by_rule = hooks(spark, tmp_path, rule(f"SELECT CAST({topic} AS STRING) AS topic FROM messages"))  # noqa: S608
-    assert [one[1] for one in told(routed(publishes(spark, {}), table, by_rule, ALL))] == ["t"]
+def test_a_topic_that_hooks_may_not_make(spark: SparkSession, tmp_path: Path) -> None:
+    invalid = [b"", b"a/+", b"#", b"$SYS/x", b"null", b"\xff", b"a\0", b"x" * 65_536]
+    found = publishes(spark, *({"value": topic} for topic in [*invalid, b"valid"]))
+    table = rows.routes(spark, ("#", "n1"), ("$SYS/x", "n1"), ("a", "n1"))
+    query = "SELECT nullif(CAST(payload AS STRING), 'null') AS topic FROM messages"
+
+    def routed_topics(hook):
+        return sorted(topic for _, topic, _ in told(routed(found, table, hooks(spark, tmp_path, hook))))
+
+    assert routed_topics(sql(query)) == ["valid"]
+    assert routed_topics(rule(query)) == ["t"] * (len(invalid) + 1) + ["valid"]
 
 
 def test_what_has_become_too_large_is_dropped(spark: SparkSession, tmp_path: Path) -> None:

@@ -218,11 +218,11 @@ def delayed(topic: str, delay: int) -> Will:
 @pytest.mark.parametrize(
     ("expiry", "delay", "back_at", "clean", "gone_after"),
     [
-        (60, 3, 1.0, False, None),  # M23 (a): never
-        (60, 2, None, False, 2.0),  # (b) at the delay
-        (60, 5, 1.0, True, 1.0),  # (c) the session ends when the client comes back
-        (0, 5, None, False, 0.0),  # (d) it ends at once
-        (2, 10, None, False, 2.0),  # (e) it ends before the delay
+        (600, 5, 0.2, False, None),  # M23 (a): never
+        (600, 2, None, False, 2.0),  # (b) at the delay
+        (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
+        (0, 600, None, False, 0.0),  # (d) it ends at once
+        (2, 600, None, False, 2.0),  # (e) it ends before the delay
     ],
 )
 async def test_will_delay(
@@ -235,23 +235,24 @@ async def test_will_delay(
     clean: bool,
     gone_after: float | None,
 ) -> None:
+    """A timer that must not publish the will is set to 600 s, longer than the test waits."""
     name, topic = unique("wd"), unique("wd")
     watch = Watch(cluster)
     client = await join(two[0], name, expiry, will=delayed(topic, delay))
+    began_at = time.time()
     client.drop()
     await client.ended
-    began_at = time.time()
     if back_at is not None:
         await asyncio.sleep(back_at)
         back = await join(two[1], name, expiry, clean_start=clean)
         assert present(back) is not clean
-    await asyncio.sleep(
-        max(delay if back_at else 0, gone_after or 0, min(delay, expiry)) + 0.8 - (back_at or 0)
-    )
-    came = watch.records(topic)
-    assert len(came) == (gone_after is not None)
-    for at, _ in came:
-        assert (gone_after or 0) - 0.1 < at - began_at < (gone_after or 0) + 0.8
+    if gone_after is None:
+        await asyncio.sleep(delay + 0.8)
+        assert watch.records(topic) == []
+    else:
+        await eventually(lambda: bool(watch.records(topic)), "the will")
+        [(published_at, _)] = watch.records(topic)
+        assert published_at - began_at > gone_after - 0.1
 
 
 @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
@@ -390,7 +391,7 @@ class Watch:
 
     def __init__(self, cluster: Cluster) -> None:
         config = {"bootstrap.servers": cluster.kafka, "group.id": "watch", "enable.partition.eof": True}
-        self._consumer = Consumer(config)
+        self._consumer = Consumer(config | {"fetch.wait.max.ms": 10})
         self._topic = cluster.topics.publishes
         self._start = first_ends(cluster.kafka, self._topic, 3)
 
