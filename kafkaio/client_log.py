@@ -1,8 +1,7 @@
-"""What librdkafka, the Kafka client of all parts, has to say: as lines of the process' own log, each said once.
+"""Forwards librdkafka's log to Python's, without repeating a line for every client and connection attempt.
 
-By itself it writes to standard error, for each client and each attempt to connect. Python is told only when it polls,
-and what it is not told is kept: so a client that is polled all the time gets `LOGGED`, and any other `QUIET`, for what
-fails there its caller hears of anyhow. One client of a process that tells is enough to know that Kafka is away.
+librdkafka queues its lines until the client is polled. So only clients that are polled regularly get `LOGGED`; others
+get `QUIET`, and their callers see failures as exceptions.
 """
 
 from __future__ import annotations
@@ -53,6 +52,8 @@ class KafkaLog:
             level = logging.WARNING  # nothing is lost by it
             cause = _CONNECT.sub("", _CIRCUMSTANCES.sub("", failed["cause"]))
             line = f"Kafka at {failed['broker']} cannot be used: {cause}; it is tried again until it answers"
+        elif facility == "REQTMOUT" and (failed := _FAILURE.match(text)):
+            level, line = logging.WARNING, f"Requests to Kafka at {failed['broker']} timed out; retrying"
         else:
             line = f"Kafka's client {client}: {text}"
         if self._is_new(line):

@@ -34,7 +34,7 @@ _PRODUCER = {
     "queue.buffering.max.kbytes": 65_536,
     "linger.ms": 0,  # publishes are appended many at a time, so batches form anyway
 }
-_TRANSACTIONAL_PRODUCER = {
+_TRANSACTIONAL_PRODUCER: dict[str, Any] = {
     "transaction.timeout.ms": 30_000,  # a successor aborts an open transaction without waiting for this
     "message.max.bytes": MAX_SESSION_RECORD_BYTES,
     "partitioner": "murmur2_random",

@@ -14,11 +14,8 @@ from kafkaio.connection import Kafka, resolve
 
 _Result = TypeVar("_Result")
 
-_ATTEMPTS = (
-    0.4,
-    0.6,
-    1.0,
-)  # fractions of the request timeout: short for a dead broker, then long for a slow one
+# Fractions of the request timeout: short for a dead broker, then long for a slow one.
+_ATTEMPTS = (0.4, 0.6, 1.0)
 
 
 @dataclass(frozen=True)

@@ -79,7 +79,8 @@ class _BoundedHandshake(ssl.SSLContext):
 
     def wrap_socket(self, sock: socket.socket, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
         sock.settimeout(self.seconds)
-        wrapped = super().wrap_socket(sock, *args, **kwargs | {"do_handshake_on_connect": True})
+        kwargs["do_handshake_on_connect"] = True
+        wrapped = super().wrap_socket(sock, *args, **kwargs)
         wrapped.setblocking(False)
         return wrapped
 

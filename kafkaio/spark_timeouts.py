@@ -18,6 +18,11 @@ def failover_options(kafka: Kafka) -> dict[str, str]:
         "kafka.request.timeout.ms": str(attempt_ms),
         "kafka.socket.connection.setup.timeout.ms": str(attempt_ms),
         "kafka.socket.connection.setup.timeout.max.ms": str(2 * attempt_ms),
+        # Metadata must be retried sooner than the connection. Otherwise the client is already reconnecting to the
+        # frozen leader each time, and waits for that connection instead of asking another broker.
+        "kafka.retry.backoff.max.ms": "100",
+        "kafka.reconnect.backoff.ms": "500",
+        "kafka.reconnect.backoff.max.ms": "1000",
         # A frozen broker cannot answer NOT_LEADER_OR_FOLLOWER, so only a refresh finds its successor.
         "kafka.metadata.max.age.ms": "2000",
     }

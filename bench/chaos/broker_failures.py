@@ -8,6 +8,7 @@ import math
 import signal
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from admin.demo.client import Client
 from admin.stack.embedded import Stack
@@ -27,7 +28,7 @@ ALL_FAULTS: Sequence[BrokerFault] = [
     for broker in BROKERS
 ]
 _WARM_UP = 20.0  # seconds of traffic before the first fault
-_CALM = 5.0  # seconds between faults
+_CALM = 10.0  # seconds between faults
 _PROBE_INTERVAL = 0.1
 _PROBE_TOPICS = 16  # enough to reach every partition
 
@@ -76,9 +77,6 @@ class BrokerFailures(Chaos):
 
     async def _fail(self, broker: int, kind: str, seconds: float) -> None:
         cluster = self._cluster
-        await asyncio.to_thread(
-            cluster.elect_preferred_leaders
-        )  # a broker that leads nothing would not be missed
         at = self._run.now()
         self._tell(f"{at:6.1f} s  {kind} kafka{broker}")
         if kind == STOP:
@@ -90,23 +88,22 @@ class BrokerFailures(Chaos):
             await asyncio.sleep(seconds)
             await asyncio.to_thread(cluster.start, broker)
         await asyncio.to_thread(cluster.wait_in_sync)
+        await asyncio.to_thread(cluster.elect_preferred_leaders)  # or it would lead nothing at its next fault
         self._faults.struck.append(Struck(Fault(f"kafka{broker}", kind), at, self._run.now() - at))
 
     async def _probe(self, witness: Client) -> None:
-        def publish(topic: str) -> None:
-            sent_at = self._run.now()
-            witness.publish(topic, qos=1).add_done_callback(
-                lambda done: done.exception() or self._probes.append((sent_at, self._run.now()))
-            )
+        def record(sent_at: float, done: asyncio.Future[int]) -> None:
+            if done.exception() is None:
+                self._probes.append((sent_at, self._run.now()))
 
         for number in itertools.cycle(range(_PROBE_TOPICS)):
-            publish(f"probe/{number}")
+            witness.publish(f"probe/{number}", qos=1).add_done_callback(partial(record, self._run.now()))
             await asyncio.sleep(_PROBE_INTERVAL)
 
     def _outcome(self) -> Outcome:
         outcome, deliveries = super()._outcome(), list(self._deliveries())
         # Messages sent just before a fault are the ones that it holds up longest.
-        periods = itertools.pairwise([*(struck.at - _CALM for struck in outcome.struck), math.inf])
+        periods = itertools.pairwise([*(struck.at - _CALM / 2 for struck in outcome.struck), math.inf])
         struck = [
             replace(one, recovery=measure_recovery(self._probes, deliveries, *period))
             for one, period in zip(outcome.struck, periods, strict=True)

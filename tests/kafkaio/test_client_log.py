@@ -130,3 +130,10 @@ def test_clients_of_a_kafka_that_is_away_say_one_line_and_write_nothing(
         f"Kafka at {address} cannot be used: Connection refused; it is tried again until it answers"
     ]
     assert "|rdkafka#" not in capfd.readouterr().err
+
+
+def test_timeouts_are_one_line_per_broker(lines):
+    log = KafkaLog()
+    for request in ("Fetch", "Produce"):
+        said(log, f"{THREAD}sasl_ssl://k1:9092/3: Timed out {request}Request in flight", "REQTMOUT")
+    assert lines() == ["Requests to Kafka at k1:9092 timed out; retrying"]
