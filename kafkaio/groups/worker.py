@@ -77,11 +77,15 @@ class GroupWorker(Generic[State]):
             self._after = None
         settings = group_settings(spec.group, spec.client_id, spec.session_timeout_ms) | _SETTINGS
         while not self.stopping.wait(self._stalls.backoff(_MEMBERSHIP)):
-            settings["group.instance.id"] = uuid.uuid4().hex
+            settings.setdefault("group.instance.id", uuid.uuid4().hex)
             try:
                 with closing(new_consumer(spec.kafka, settings, logged=True)) as consumer:
                     _Member(spec, self._role, consumer, self._stalls).run(self.stopping, self.loaded)
             except Exception as error:
+                # A join that is retried during a failover can fence itself. Rejoining as the same instance saves
+                # waiting for it to expire. librdkafka reports the original error only as text.
+                if KafkaError(KafkaError.FENCED_INSTANCE_ID).str() not in str(error):
+                    del settings["group.instance.id"]
                 self._stalls.failed([_MEMBERSHIP], f"left the group {spec.group}", error)
                 self._role.rebalanced(is_lost=True)
 
