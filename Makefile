@@ -4,6 +4,8 @@ BIN := $(VENV)/bin
 PYTHON ?=
 # Test processes. Live tests often wait, so three suit two cores (tests/sharing.py). 0 runs them in pytest's own.
 WORKERS ?= 3
+# Fewer, because each may run a whole stack.
+SYSTEM_WORKERS ?= 2
 INSTALLED := $(VENV)/.installed
 JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
@@ -36,7 +38,7 @@ test: $(INSTALLED) $(JARS) ## Unit, property and Spark tests, and live tests on 
 	$(BIN)/python -m pytest -n $(WORKERS) -m 'not system' $(PYTEST_ARGS)
 
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, notebook and packaging tests
-	$(BIN)/python -m pytest -n $(WORKERS) -m system $(PYTEST_ARGS)
+	$(BIN)/python -m pytest -n $(SYSTEM_WORKERS) -m system $(PYTEST_ARGS)
 
 conformance: $(INSTALLED) ## Write docs/conformance.md: each statement of MQTT and the tests that show it
 	$(BIN)/python -m pytest tests/conformance --write-conformance

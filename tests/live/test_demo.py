@@ -36,6 +36,8 @@ async def test_travellers(gw1: MqttAddress, gw2: MqttAddress) -> None:
     ]
     outcome = await replay(first_readings(1_000), 500, gw1, gw2, journeys=journeys)
     assert outcome.holds
-    assert told == ["offline", "stopped", "elsewhere", "back", "resumed"]
+    # The two travel independently.
+    for story in (["offline", "elsewhere", "back"], ["stopped", "resumed"]):
+        assert [step for step in told if step in story] == story
     travelled = [(verdict.note, verdict.delivered) for verdict in outcome.verdicts[-2:]]
     assert travelled == [("(traveller)", 1_000), ("(application)", 1_000)]

@@ -177,11 +177,11 @@ async def test_gateways_and_the_router_say_how_they_are(
 
     while not has_told():
         message = await asyncio.to_thread(consumer.poll, 0.5)
-        if message is not None and message.error() is None:
+        if message is not None and message.error() is None and message.value() is not None:
             state = state_record.decode(message.key(), message.value())
             if isinstance(state, GatewayState):
                 gateways[state.node] = state
-            else:
+            elif isinstance(state, RouterState):
                 router = state
     consumer.close()
     here = gateways[gw1.node]

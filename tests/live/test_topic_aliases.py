@@ -42,10 +42,10 @@ async def test_named_once_a_connection(
     async with raw_connection(gw2, 5, client_id, properties=properties) as raw:
         raw.send(Subscribe(1, (Subscription(f"{topic}/#", 1),)))
         assert (await raw.packet())[0] == 0x90
+        came = []
         for number, name in enumerate(("a", "a", "b", "a")):
             await publisher.publish(f"{topic}/{name}", str(number), min(number, 1))
-        came = [await publish_of(raw) for _ in range(4)]
-        came.sort(key=lambda each: each.payload)  # QoS 0 and 1 go different ways to a lasting session
+            came.append(await publish_of(raw))  # order is only promised within a topic and QoS
         names = [(each.topic, each.properties.topic_alias) for each in came]
         assert names[2] == (f"{topic}/b", None)
         assert sorted(names[:2] + names[3:]) == [("", 1), ("", 1), (f"{topic}/a", 1)]

@@ -29,7 +29,7 @@ LASTING = Properties(session_expiry_interval=600)
 def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
     """Have a gateway's records for one Kafka topic wait in a list until they are called."""
     held: list[Callable[[], None]] = []
-    append = gateway._appender.append
+    append = gateway._appender.enqueue
 
     def hold(name: str, *args: Any) -> None:
         if name == topic:
@@ -37,7 +37,7 @@ def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
         else:
             append(name, *args)
 
-    gateway._appender.append = hold  # type: ignore[method-assign, assignment]
+    gateway._appender.enqueue = hold
     return held
 
 
