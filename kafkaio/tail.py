@@ -76,6 +76,7 @@ class LogTail:
     def start(self) -> None:
         """Follow the topic from `positions`."""
         self._reader.start(TopicPartition(self._topic, *position) for position in self.positions.items())
+        self._check_watches()
 
     def stop(self) -> None:
         """Stop reading; blocks until the thread has ended."""
@@ -99,6 +100,9 @@ class LogTail:
             self._take_records(batch.records)
         for (_, partition), position in batch.positions().items():
             self.positions[partition] = max(position, self.positions[partition])
+        self._check_watches()
+
+    def _check_watches(self) -> None:
         watches, self._watches = self._watches, []
         for ends, reached in watches:
             self.when_reached(ends, reached)

@@ -34,6 +34,8 @@ class Restart(NamedTuple):
     """A client of every session partition has its CONNACK."""
     shares: float
     """A share group of every dispatcher partition has received a message."""
+    retained: float
+    """An ordinary subscription, which needs the retained messages, has its SUBACK."""
 
 
 def measure_aged_logs(environment: Environment) -> Result:
@@ -78,6 +80,13 @@ def measure_aged_logs(environment: Environment) -> Result:
             {"empty logs": peer.shares, "plain consumer": consumer},
             f"the bench writes the router's records; the consumer discards the {len(loaded)} topics a gateway loads",
         ),
+        Figure(
+            "restart until retained messages are served",
+            ours.retained,
+            "s",
+            None,
+            {"empty logs": peer.retained},
+        ),
     ]
     result.details = {"rounds": [{"aged": one._asdict(), "empty": other._asdict()} for one, other in rounds]}
     return result
@@ -98,9 +107,7 @@ def _restart(stack: KafkaAlone, topics: KafkaTopics) -> Restart:
     return Restart(*(at - began_at for at in times))
 
 
-async def _use(
-    address: MqttAddress, kafka: Kafka, topics: KafkaTopics, source: bytes
-) -> tuple[float, float, float]:
+async def _use(address: MqttAddress, kafka: Kafka, topics: KafkaTopics, source: bytes) -> tuple[float, ...]:
     listening_at = time.monotonic()
     clients: list[RawClient] = await asyncio.gather(
         *(open_client(address.host, address.port, name) for name in _one_per_partition("worker-{}"))
@@ -123,9 +130,11 @@ async def _use(
     await asyncio.to_thread(write, kafka, topics.shares, routed)
     await asyncio.gather(*(client.received_bytes(expected, 60) for client in clients))
     delivered_at = time.monotonic()
+    await clients[0].subscribed(_TOPIC, 0)
+    subscribed_at = time.monotonic()
     for client in clients:
         client.close()
-    return listening_at, connected_at, delivered_at
+    return listening_at, connected_at, delivered_at, subscribed_at
 
 
 def _one_per_partition(pattern: str) -> list[str]:

@@ -18,7 +18,7 @@ from edge.gateway.counters import Counters
 from edge.gateway.fanout import Fanout
 from edge.gateway.kafka_setup import essential_topics
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.lost_offsets import check_offsets
+from edge.gateway.lost_offsets import UsedOffset, check_offsets
 from edge.gateway.metrics.checks import KafkaCheck
 from edge.gateway.metrics.component_health import ComponentHealth
 from edge.gateway.metrics.signs import Signs
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_HEAD_START = 10.0  # the most seconds that delayed messages wait for sessions and shares to load
+_HEAD_START = 10.0  # the most seconds that delayed and retained messages wait for sessions and shares to load
 _FAREWELL = 5.0  # seconds for what clients leave behind to reach Kafka, and the same again for what is left
 
 
@@ -56,7 +56,7 @@ class Gateway:
     """One node. Make it, and `start` it, inside its event loop."""
 
     def __init__(self, config: GatewayConfig, on_fatal: Callable[[Exception], None] | None = None) -> None:
-        """Connect the components. `on_fatal` is called if the Kafka producer fails for good.
+        """Connect the components. `on_fatal` is called if the producer or a background load fails for good.
 
         Raises:
             KafkaAccessError: The login to Kafka failed, or an ACL is missing.
@@ -66,8 +66,9 @@ class Gateway:
             IdentityError: A setting of authentication is wrong, or the database of identity does not answer.
         """
         self.config = config
+        self._on_fatal = on_fatal
         self.counters = Counters()
-        self._delayed_start: asyncio.Task[None] | None = None
+        self._background_start: asyncio.Task[None] | None = None
         self.outbox = Outbox()
         self.limits = config.mqtt_limits
         self.listeners = Listeners(config, self._connection, self.counters)
@@ -175,15 +176,17 @@ class Gateway:
             OSError: An address can't be listened on; it stands in `filename`.
         """
         config = self.config
-        await self._caught_up()
+        await self._tail.load()
+        persistence = self._delivery.persistence
+        await self._check_offsets(persistence.used_offsets() if persistence else set())
+        self._tail.start()
         await self._await_sole_use()  # before writing anything in this node's name
-        self._retention.tail.put_right()
         buried = asyncio.Event()
         self._delivery.subscribing.bury(self._tail.leftovers(), buried.set)
         await buried.wait()  # before an owner may give the clients of this node's earlier life to others
         self._downlink.start(self._downlink_starts)
-        if self._delivery.persistence:
-            self._delivery.persistence.start()
+        if persistence:
+            persistence.start()
         self._requests.start(self.sessions)
         await self._join_groups()
         await self._await_sole_use()  # another may have started at the same time
@@ -203,27 +206,36 @@ class Gateway:
         owner = self._part.owner
         for role in (owner, self.dispatcher, self.delayed):
             role.start()
-        self._delayed_start = asyncio.create_task(self._start_delayed())
+        self._background_start = asyncio.create_task(self._start_in_background())
         if not await asyncio.to_thread(owner.liveness.joined.wait, START_TIMEOUT):
             raise KafkaNotReadyError(
                 f"Cannot join the consumer group {group_of(self.config.topic_prefix)} at {self.config.connection}. "
                 "Check that all brokers are reachable, and that they allow SLUICEMQ_SESSION_TIMEOUT_SEC."
             )
 
-    async def _start_delayed(self) -> None:
-        """Loads compete for the interpreter, so those that clients wait for go first."""
+    async def _start_in_background(self) -> None:
+        """Loads compete for the interpreter, so those that a CONNECT waits for go first.
+
+        Meanwhile, a SUBSCRIBE that needs retained messages waits at their barrier (I9).
+        """
         deadline = time.monotonic() + _HEAD_START
         for worker in (self._part.owner.worker, self.dispatcher.worker):
             await asyncio.to_thread(worker.loaded.wait, deadline - time.monotonic())
         self.delayed.timekeeper.start()
+        retained = self._retention.tail
+        try:
+            await retained.load()
+            retained.put_right()
+            retained.start()
+            if used := self._retention.view.used_offsets():
+                await self._check_offsets(used)
+        except Exception as error:
+            if self._on_fatal is None:
+                raise
+            self._on_fatal(error)
 
-    async def _caught_up(self) -> None:
-        """Read the logs that a gateway has to know, as far as they reach now."""
-        for tail in (self._tail, self._retention.tail):
-            await tail.load()
-        config, used = self.config, self._retention.view.used_offsets()
-        if self._delivery.persistence:
-            used |= self._delivery.persistence.used_offsets()
+    async def _check_offsets(self, used: set[UsedOffset]) -> None:
+        config = self.config
         await asyncio.to_thread(
             check_offsets,
             config.connection,
@@ -232,15 +244,13 @@ class Gateway:
             used,
             skip_lost=config.skip_lost_offsets,
         )
-        self._tail.start()
-        self._retention.tail.start()
 
     async def stop(self) -> None:
         """Take no more clients, send the ones here away, and end what belongs to them in Kafka."""
         way_in, delivery, part, report = self._way_in, self._delivery, self._part, self._report
         self.listeners.close()
-        if self._delayed_start is not None:
-            self._delayed_start.cancel()
+        if self._background_start is not None:
+            self._background_start.cancel()
         way_in.probing.stop()
         report.system.stop()
         part.pulse.stop()

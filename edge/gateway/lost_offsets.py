@@ -11,7 +11,7 @@ import logging
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from contracts import state_record
+from contracts import retained_record, state_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KEY
@@ -83,10 +83,11 @@ def check_offsets(
 
 
 def _recently_used(kafka: Kafka, topics: KafkaTopics, node: str, offsets: Offsets) -> Iterator[UsedOffset]:
-    """Offsets named by the latest routed records and status reports."""
+    """Offsets named by the latest routed records, retained messages and status reports."""
+    decoders = dict.fromkeys((topics.persisted, topics.shares, topics.downlink(node)), _routed)
+    decoders |= {topics.retained: _retained, topics.states: _reported}
     with RangeReader(kafka, overrides={"isolation.level": "read_uncommitted"}) as ranges:
-        for topic in (topics.persisted, topics.shares, topics.downlink(node), topics.states):
-            named_by = _reported if topic == topics.states else _routed
+        for topic, named_by in decoders.items():
             for partition, end in offsets.ends(topic).items():
                 for record in ranges.records(topic, partition, max(0, end - _RECENT), end):
                     with suppress(RecordError):
@@ -96,6 +97,11 @@ def _recently_used(kafka: Kafka, topics: KafkaTopics, node: str, offsets: Offset
 def _routed(record: Message) -> list[UsedOffset]:
     route = decode_route(record_headers(record))
     return [(route.partition, route.offset)]
+
+
+def _retained(record: Message) -> list[UsedOffset]:
+    retained = retained_record.decode(record.key(), record.value(), record_headers(record))
+    return [(retained.partition, retained.offset)]
 
 
 def _reported(record: Message) -> list[UsedOffset]:

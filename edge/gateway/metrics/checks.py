@@ -131,5 +131,5 @@ class StartCheck:
         """See `telemetry.health.Check`."""
         if self.is_over:
             return None
-        reason = "it starts: the logs of subscriptions and retained messages are being read"
+        reason = "starting: loading subscriptions and joining the other gateways"
         return Failure(reason, self._began_at)

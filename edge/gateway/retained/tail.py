@@ -87,7 +87,7 @@ class RetainedTail(LogTail):
                 self._wrong.pop(record.topic, None)
         elif verdict is Verdict.STALE and record.record.node == self._node:
             self._append_winner(record.topic)
-        elif verdict is Verdict.NEW and not record.is_deletion:
+        if verdict is Verdict.NEW and not record.is_deletion:
             self._applied(record)
 
     def _append_winner(self, topic: str) -> None:
