@@ -11,8 +11,8 @@ from bench.statistics import Sample
 from contracts import probe_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, encode_headers
-from kafkaio import TopicPartition
 from kafkaio.clients import new_consumer, new_producer
+from kafkaio.offsets import from_end
 
 FILTER = "bench/stream/+"
 """What the node has to be subscribed to."""
@@ -39,9 +39,7 @@ class RoutedStream:
         self._mark = time.monotonic_ns()
         self._producer = new_producer(bootstrap, {"enable.idempotence": False})
         self._consumer = new_consumer(bootstrap, {"fetch.wait.max.ms": 10})
-        downlink = TopicPartition(topics.downlink(node), 0)
-        downlink.offset = self._consumer.get_watermark_offsets(downlink, 30.0)[1]
-        self._consumer.assign([downlink])
+        self._consumer.assign([from_end(bootstrap, topics.downlink(node))])
         self._over = threading.Event()
         self._first = threading.Event()
         self._threads = [threading.Thread(target=run, daemon=True) for run in (self._publish, self._read)]

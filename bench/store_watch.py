@@ -8,8 +8,7 @@ from typing import Any
 import redis
 
 from contracts.kafka_topics import KafkaTopics
-from kafkaio import TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio.offsets import Offsets
 from stores import open_store
 
 _NOT_OPERATIONS = ("info", "ping", "hello", "client", "config", "select", "command")
@@ -25,7 +24,7 @@ class StoreWatch:
         self._topic = (topics or KafkaTopics()).persisted
         self._server: Any = redis.Redis.from_url(store)
         self._store = open_store(store)
-        self._consumer = new_consumer(kafka)
+        self._offsets = Offsets(kafka)
 
     def __enter__(self) -> StoreWatch:
         return self
@@ -33,7 +32,7 @@ class StoreWatch:
     def __exit__(self, *_: object) -> None:
         self._server.close()
         self._store.close()
-        self._consumer.close()
+        self._offsets.close()
 
     def commands(self) -> dict[str, int]:
         """How often each command that reads or writes data was called so far, within scripts too."""
@@ -47,11 +46,7 @@ class StoreWatch:
 
     def ends(self) -> dict[int, int]:
         """The end of each partition of the persisted log."""
-        partitions = self._consumer.list_topics(self._topic, 10).topics[self._topic].partitions
-        return {
-            partition: self._consumer.get_watermark_offsets(TopicPartition(self._topic, partition), 10)[1]
-            for partition in partitions
-        }
+        return self._offsets.ends(self._topic)
 
     def wait_until_stored(self, ends: dict[int, int], seconds: float) -> None:
         """Wait until the store stands at these ends.

@@ -23,8 +23,7 @@ from bench.routed_stream import FILTER, RoutedStream
 from bench.router_job import NODES
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import median, percentile
-from kafkaio import TopicPartition
-from kafkaio.clients import new_consumer
+from kafkaio.offsets import Offsets
 
 TRIGGERS = ("realtime", "microbatch", "available-now")
 _LASTING = TRIGGERS[:2]
@@ -144,8 +143,8 @@ class _Downlink:
     """How many records have come to a node's Kafka topic since this was made."""
 
     def __init__(self, kafka: str, name: str) -> None:
-        self._consumer = new_consumer(kafka)
-        self._place = TopicPartition(name, 0)
+        self._offsets = Offsets(kafka)
+        self._topic = name
         self._start = self._end()
 
     def reached(self, count: int, process: subprocess.Popen[bytes]) -> float:
@@ -165,7 +164,7 @@ class _Downlink:
 
     def close(self) -> None:
         """Look no more."""
-        self._consumer.close()
+        self._offsets.close()
 
     def _end(self) -> int:
-        return int(self._consumer.get_watermark_offsets(self._place, 10.0)[1])
+        return self._offsets.end(self._topic)
