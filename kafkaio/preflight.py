@@ -6,7 +6,6 @@ Kafka clients retry a failed handshake or login forever, so without this check a
 from __future__ import annotations
 
 import logging
-import re
 import time
 from collections.abc import Collection
 
@@ -22,7 +21,8 @@ from kafkaio.security import OAuthLogin
 log = logging.getLogger(__name__)
 
 _FIRST_ATTEMPT = 0.3  # seconds; later attempts are longer, for slow links
-_WRONG_PROTOCOL = re.compile("Disconnected|Invalid response size|SSL handshake failed")
+_HUNG_UP = (KafkaError._ALL_BROKERS_DOWN, KafkaError._SSL, KafkaError._BAD_MSG)
+"""All that librdkafka reports of a broker that accepts a connection and closes it; a refusal has another code."""
 _ACLS_SHOWN = 6
 
 
@@ -74,10 +74,7 @@ def check_access(
 def _connect(connection: KafkaConnection) -> AdminClient | None:
     errors: list[KafkaError] = []
     # All brokers at once, so that a frozen one delays nothing.
-    admin = new_admin(
-        connection,
-        {"error_cb": errors.append, "enable.sparse.connections": False, "log.connection.close": True},
-    )
+    admin = new_admin(connection, {"error_cb": errors.append, "enable.sparse.connections": False})
     deadline, attempt = time.monotonic() + connection.timeout_ms / 1_000, _FIRST_ATTEMPT
     while time.monotonic() < deadline:
         try:
@@ -90,7 +87,7 @@ def _connect(connection: KafkaConnection) -> AdminClient | None:
             if cause := _rejection(error, connection):
                 raise KafkaAccessError(f"Cannot connect to Kafka at {connection}: {cause}.")
         attempt *= 1.3
-    if any(_WRONG_PROTOCOL.search(error.str()) for error in errors):
+    if errors and all(error.code() in _HUNG_UP for error in errors):
         # Not an error: a load balancer without a healthy broker does the same.
         log.warning(
             "Kafka at %s closes %s connections; check security.protocol in --kafka-config",

@@ -17,7 +17,8 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.oauth import fetch_token
 from kafkaio.security import OAuthLogin, PasswordLogin, Tls
 
-# At debug level it logs every request, including the password or token of a login.
+# At debug level these log every request, including the password or token of a login.
+logging.getLogger("kafka.net.connection").setLevel(logging.INFO)
 logging.getLogger("kafka.protocol.parser").setLevel(logging.INFO)
 
 

@@ -17,8 +17,8 @@ PARTITIONS = 3  # one per broker
 
 
 @pytest.mark.timeout(600)
-def test_sink_and_status_outlast_a_frozen_broker(secured_cluster, tmp_path):
-    topics, url = KafkaTopics("failover"), f"sqlite:///{tmp_path}/messages.db"
+def test_sink_and_status_outlast_a_frozen_broker(secured_cluster, unique, tmp_path):
+    topics, url = KafkaTopics(unique("sink")), f"sqlite:///{tmp_path}/messages.db"
     kafka = secured_cluster.restricted(topics.prefix)
     with topic_administration(secured_cluster.connection) as administration:
         administration.create([KafkaTopic(topics.publishes, PARTITIONS), KafkaTopic(topics.states, 1)])
