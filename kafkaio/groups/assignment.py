@@ -24,6 +24,8 @@ from kafkaio.transactions import fencing_producer
 log = logging.getLogger(__name__)
 
 _SPARE_IDS = 3  # one is used up for each broker that takes an unreplicated destination down with it
+_LOADS_BEFORE_SPARES = 2
+"""An ordinary failover blocks an id too. A spare would leave its transaction open until that times out."""
 _LOADERS = 16  # loads mostly wait for Kafka; each needs three clients meanwhile
 
 
@@ -47,6 +49,7 @@ class _Slot(Generic[State]):
     loading: Future[tuple[State, Producer]] | None = None
     loaded: tuple[State, Producer] | None = None
     is_fetching: bool = False
+    failed_loads: int = 0
 
 
 class Assignment(Generic[State]):
@@ -134,6 +137,7 @@ class Assignment(Generic[State]):
                 else:
                     self._stalls.failed([number], f"cannot load partition {number}", error)
                     slot.loading = None
+                    slot.failed_loads += 1
 
     def close(self) -> None:
         """Give up all partitions and wait for the loaders to end."""
@@ -179,11 +183,12 @@ class Assignment(Generic[State]):
                 raise CancelledError
             if (made := writer.producer) is not None and made[0] == slot.generation:
                 return made[1]
+            may_bypass = spec.commits_offsets and slot.failed_loads >= _LOADS_BEFORE_SPARES
             producer = fencing_producer(
                 spec.kafka,
                 spec.transactional_id(number),
                 timeout_ms=spec.transaction_timeout_ms,
-                spare_ids=_SPARE_IDS if spec.commits_offsets else 0,
+                spare_ids=_SPARE_IDS if may_bypass else 0,
             )
             if writer.generation == slot.generation:
                 writer.producer = slot.generation, producer

@@ -10,7 +10,7 @@ from contracts.kafka_topics import KafkaTopic
 from kafkaio import TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.groups import members, stalls
+from kafkaio.groups import assignment, members, stalls
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupSpec, Role
 from kafkaio.groups.worker import GroupWorker
@@ -93,6 +93,22 @@ async def test_a_slow_load_holds_back_only_its_partition(group):
     await eventually(lambda: collector.values == [b"fast"], "the loaded partition")
     group.release.set()
     await eventually(lambda: collector.values == [b"fast", b"slow"], "both partitions")
+
+
+async def test_a_briefly_blocked_id_is_not_bypassed(group, monkeypatch):
+    allowed, fence = [], assignment.fencing_producer
+
+    def blocked(*arguments, spare_ids, **options):
+        allowed.append(spare_ids > 0)
+        if not spare_ids:
+            raise KafkaNotReadyError("a transaction is in progress")
+        return fence(*arguments, **options)
+
+    monkeypatch.setattr(assignment, "fencing_producer", blocked)
+    group.create(1)
+    collector = group.join()
+    await eventually(lambda: collector.loads, "the load")
+    assert allowed[:3] == [False, False, True]
 
 
 async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group, monkeypatch):
