@@ -2,11 +2,13 @@
 
 A line in JSON has `time`, `level`, `logger` and `message`, what the process is (`part`, `node`), and what its event is
 about: `client`, `message_id` (`<partition>:<offset>` in `tbmq.msg.all`) and the like, where the code gives them as
-`extra`. Payloads, passwords and tokens are never given to a logger.
+`extra`. Payloads, passwords and tokens are never given to a logger. Both formats escape control characters, so
+callers may log client ids and topics as they are.
 """
 
 from __future__ import annotations
 
+import json
 import logging
 import sys
 from datetime import UTC, datetime
@@ -14,6 +16,8 @@ from enum import StrEnum
 from typing import Any
 
 from pythonjsonlogger.json import JsonFormatter
+
+from telemetry.escaping import printable
 
 TEXT_FORMAT = "%(asctime)s %(levelname)s %(name)s %(message)s"
 LEVELS = ("debug", "info", "warning", "error")
@@ -26,7 +30,19 @@ class LogFormat(StrEnum):
     JSON = "json"
 
 
+class _TextLine(logging.Formatter):
+    def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802
+        return printable(super().formatMessage(record))
+
+    def format(self, record: logging.LogRecord) -> str:
+        # A traceback is indented, so that text in an exception cannot pass for a log record.
+        return "\n  ".join(map(printable, super().format(record).split("\n")))
+
+
 class _JsonLine(JsonFormatter):
+    def format(self, record: logging.LogRecord) -> str:
+        return printable(super().format(record), json.dumps)  # JSON itself escapes only U+0000 to U+001F
+
     def add_fields(
         self, log_data: dict[str, Any], record: logging.LogRecord, message_dict: dict[str, Any]
     ) -> None:
@@ -41,7 +57,7 @@ class _JsonLine(JsonFormatter):
 def formatter(format: LogFormat, **about: str) -> logging.Formatter:
     """What writes a line; `about` is what all lines of the process say in JSON, such as `part` and `node`."""
     if format is LogFormat.TEXT:
-        return logging.Formatter(TEXT_FORMAT)
+        return _TextLine(TEXT_FORMAT)
     return _JsonLine("%(message)s", static_fields=dict(about), json_ensure_ascii=False)
 
 

@@ -8,11 +8,12 @@ from datetime import UTC, datetime
 from rich.text import Text
 
 from identity.answers import Rules
+from telemetry.escaping import printable
 
 
 def plain(text: str | None) -> Text:
     """A text as it is, without rich's markup, and with escapes for what a terminal would obey or hide."""
-    return Text("".join(sign if sign.isprintable() else repr(sign)[1:-1] for sign in text or ""))
+    return Text(printable(text or ""))
 
 
 def point_in_time(ms: int | None) -> Text:

@@ -1,18 +1,35 @@
-"""Where the command prints: results on stdout, progress and errors on stderr."""
+"""Where the command prints: results on stdout, progress and errors on stderr.
+
+Strings, table cells included, are printed literally, with control characters escaped. A rich `Text` is printed as it
+is: build it with `cells.plain` if it holds untrusted text.
+"""
 
 from __future__ import annotations
 
 import sys
+from typing import Any
 
 from rich.console import Console
+from rich.text import Text
 
-# Where nobody looks there is no width to fit into; 80, rich's guess, would cut Kafka topic names in two.
-out = Console(highlight=False, width=None if sys.stdout.isatty() else 200)
+from telemetry.escaping import printable
+
+
+class _LiteralConsole(Console):
+    def render_str(self, text: str, **options: Any) -> Text:
+        # Emoji codes would turn the `:ab:` of a MAC address into a picture.
+        options.update(markup=False, emoji=False, highlight=False)
+        return super().render_str("\n".join(map(printable, text.split("\n"))), **options)
+
+
+# A pipe has no width; rich's default of 80 would split Kafka topic names.
+out = _LiteralConsole(highlight=False, width=None if sys.stdout.isatty() else 200)
 """Results: what a script may read."""
-err = Console(stderr=True, highlight=False)
+err = _LiteralConsole(stderr=True, highlight=False)
 """Progress and errors: what a person reads."""
 
 
-def tell(line: str) -> None:
-    """Print one line of progress."""
-    err.print(line, markup=False, soft_wrap=True)
+def tell(*lines: str) -> None:
+    """Print progress or an error. Each argument is one line: line breaks within it are escaped."""
+    for line in lines:
+        err.print(printable(line), soft_wrap=True)

@@ -93,7 +93,7 @@ def _show(traced: Trace, what: str, *, as_json: bool) -> None:
             if step is None:
                 continue
             if as_json:
-                out.print(json.dumps(step), markup=False, soft_wrap=True)
+                out.print(json.dumps(step), soft_wrap=True)
                 continue
             way = view.take(step)
             after_ms = next(after for after, each in way.ordered() if each is step)

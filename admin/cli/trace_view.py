@@ -12,6 +12,7 @@ from rich.text import Text
 from rich.tree import Tree
 
 from admin.cli.cells import plain
+from telemetry.escaping import printable
 
 MOST_MESSAGES = 12
 """Shown at a time, the newest last."""
@@ -69,7 +70,7 @@ class TraceView:
     def render(self, heading: str) -> Group:
         """The newest messages, each with its steps."""
         shown = [tree_of(way) for way in self.ways[-MOST_MESSAGES:]]
-        lines: list[Text | Tree] = [Text(heading, style="bold"), *shown]
+        lines: list[Text | Tree] = [Text(printable(heading), style="bold"), *shown]
         if hidden := len(self.ways) - len(shown):
             lines.insert(1, Text(f"… {hidden} messages before these", style="dim"))
         if self.left_out:

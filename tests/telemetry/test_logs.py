@@ -55,3 +55,24 @@ def test_text_is_as_ever() -> None:
 @pytest.mark.parametrize("format", list(LogFormat))
 def test_what_cannot_be_json_does_not_break_the_line(format: LogFormat) -> None:
     assert formatter(format).format(record("odd", client=object()))
+
+
+CLIENT_ID = "é\x1b[2J\x9b\u2028\U000e0001\n1970 ERROR forged"
+
+
+def test_a_client_id_cannot_start_a_line_or_control_the_terminal():
+    written = formatter(LogFormat.TEXT).format(record("client %s", CLIENT_ID))
+    assert written.endswith(r"client é\x1b[2J\x9b\u2028\U000e0001\n1970 ERROR forged")
+
+
+def test_json_escapes_every_control_character_and_keeps_the_value():
+    written = formatter(LogFormat.JSON).format(record("%s", CLIENT_ID))
+    assert written.isprintable()
+    assert json.loads(written)["message"] == CLIENT_ID
+
+
+def test_a_traceback_is_escaped_and_indented():
+    made = record("failed")
+    made.exc_info = (ValueError, ValueError(CLIENT_ID), None)
+    _, *traceback = formatter(LogFormat.TEXT).format(made).split("\n")
+    assert traceback == [r"  ValueError: é\x1b[2J\x9b\u2028\U000e0001", "  1970 ERROR forged"]
