@@ -66,7 +66,13 @@ def partition_count(kafka: Kafka, topic: str) -> int:
     Raises:
         KafkaNotReadyError: Kafka does not answer, or has no such topic.
     """
-    return len(_Requests(kafka, START_TIMEOUT).require(topic).partitions)
+    return partition_counts(kafka, [topic])[topic]
+
+
+def partition_counts(kafka: Kafka, topics: Iterable[str]) -> dict[str, int]:
+    """The `partition_count` of several topics, over one connection."""
+    requests = _Requests(kafka, START_TIMEOUT)
+    return {topic: len(requests.require(topic).partitions) for topic in topics}
 
 
 def create_topics(

@@ -40,7 +40,6 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.offsets import from_end
 from kafkaio.reader import LogReader
-from kafkaio.topics import partition_count
 from telemetry.health import Asked
 
 if TYPE_CHECKING:
@@ -122,11 +121,10 @@ class Gateway:
             kafka, topics.subscriptions, life.tables, node, life.fresh, counters, life.groups,
             self._contradict, life.claims,
         )  # fmt: skip
-        partition_count(kafka, topics.traces)  # or it is told that the topic is missing
         self._tracing = Tracing(topics, node, life.appender, counters, self._trace)
         self._requests = Requests(kafka, topics, node, life.appender, counters, self._tracing.take)
         self._retention = Retention(
-            kafka, topics, partition_count(kafka, topics.retained), node, life.appender, life.local,
+            kafka, topics, life.partitions[topics.retained], node, life.appender, life.local,
             counters, lambda: self._tail.positions,
         )  # fmt: skip
 

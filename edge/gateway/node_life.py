@@ -6,19 +6,21 @@ import uuid
 from collections.abc import Callable
 
 from contracts.kafka_topics import parse_topic_properties
+from contracts.ordering import TopicPartitioner
 from edge.gateway.config import GatewayConfig
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.exclusive.claims import ExclusiveClaims
 from edge.gateway.fresh_routes import FreshRoutes
-from edge.gateway.kafka_setup import prepare_kafka
+from edge.gateway.kafka_setup import essential_topics, prepare_kafka
 from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.sessions.membership import member_name
 from edge.gateway.shares.groups import ShareGroups
 from edge.gateway.source_marks import SourceMarks
 from kafkaio.appender import Appender
 from kafkaio.destinations import Destinations
-from kafkaio.topics import partition_count
+from kafkaio.ordering import read_rules
+from kafkaio.topics import partition_counts
 
 
 class NodeLife:
@@ -35,9 +37,16 @@ class NodeLife:
         self.config, self.counters = config, counters
         self.node, self.kafka, self.topics = config.node, config.connection, config.topics
         prepare_kafka(self.kafka, self.topics, self.node)
-        self.sources = partition_count(self.kafka, self.topics.publishes)
+        required = [*essential_topics(self.topics, self.node), self.topics.traces, self.topics.states]
+        if config.historical_interval:
+            required.append(self.topics.historical)
+        self.partitions = partition_counts(self.kafka, required)
+        """Partition counts by Kafka topic."""
+        self.sources = self.partitions[self.topics.publishes]
         """Partitions of `tbmq.msg.all`."""
-        self.tables = partition_count(self.kafka, self.topics.subscriptions)
+        self.partitioner = TopicPartitioner(read_rules(self.kafka, self.topics), self.sources)
+        """Chooses a message's partition of `tbmq.msg.all`."""
+        self.tables = self.partitions[self.topics.subscriptions]
         """Partitions of `tbmq.client.subscriptions`."""
         self.me = (self.node, uuid.uuid4().hex)
         """Node and boot."""

@@ -51,7 +51,10 @@ class WayIn:
         self.ingress.through(self.barrier.enter)
         self.ingress.retaining = retention.writer
         self.delayed = DelayedMessages(
-            TimekeeperSetting(life.kafka, topics, life.member, life.session_timeout_ms, life.counters),
+            TimekeeperSetting(
+                life.kafka, topics, life.member, life.session_timeout_ms, life.counters, life.partitioner
+            ),
+            life.partitions[topics.delayed],
             config.delayed_max,
             lambda is_stopping: FreshHeaders(views(is_stopping), life.fresh, retention.writer.read_header),
         )

@@ -4,35 +4,37 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from contracts.ordering import TopicPartitioner
 from edge.gateway.delayed.delaying import Delaying
 from edge.gateway.delayed.quota import Quota, quota_reader
 from edge.gateway.delayed.timekeeper import Timekeeper, TimekeeperSetting
 from edge.gateway.fresh_headers import FreshHeaders
-from kafkaio.topics import partition_count
 
 
 class DelayedMessages:
     """Takes them in, counts them if their number is limited, and publishes its share of them."""
 
     def __init__(
-        self, setting: TimekeeperSetting, most: int, headers: Callable[[Callable[[], bool]], FreshHeaders]
+        self,
+        setting: TimekeeperSetting,
+        partitions: int,
+        most: int,
+        headers: Callable[[Callable[[], bool]], FreshHeaders],
     ) -> None:
         """Prepare to begin.
 
         Args:
             setting: Where they are.
+            partitions: Of `tbmq.msg.delayed`.
             most: How many may wait in the cluster; 0 for any number.
             headers: Makes what finds in-band routes, given what asks whether to stop.
-
-        Raises:
-            KafkaNotReadyError: Kafka does not answer, or lacks their topic.
         """
         kafka, topic = setting.kafka, setting.topics.delayed
-        partitions = partition_count(kafka, topic)
         self.quota = Quota(most) if most else None
         """What waits in the cluster, where that is limited."""
         self._reader = None if self.quota is None else quota_reader(kafka, topic, partitions, self.quota)
-        self.delaying = Delaying(topic, partitions, setting.counters, self.quota)
+        partitioner = TopicPartitioner(setting.partitioner.rules, partitions)
+        self.delaying = Delaying(topic, partitioner, setting.counters, self.quota)
         """Where publishes go that are to wait."""
         self.timekeeper = Timekeeper(setting, headers)
 

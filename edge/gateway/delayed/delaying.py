@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from contracts import delayed_record
 from contracts.errors import TopicError
-from contracts.partitioner import partition_of
+from contracts.ordering import TopicPartitioner
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
 from edge.gateway.delayed.quota import Quota
@@ -21,9 +21,11 @@ from kafkaio.records import position_of
 class Delaying:
     """Says which may be delayed, and where they go."""
 
-    def __init__(self, topic: str, partitions: int, counters: Counters, quota: Quota | None) -> None:
+    def __init__(
+        self, topic: str, partitioner: TopicPartitioner, counters: Counters, quota: Quota | None
+    ) -> None:
         """Args: `topic` is `tbmq.msg.delayed`; without a `quota` any number may wait."""
-        self._topic, self._partitions = topic, partitions
+        self._topic, self._partitioner = topic, partitioner
         self._counters = counters
         self._quota = quota
         self._ends: dict[int, int] = {}  # by partition, behind what is known to stand there
@@ -49,8 +51,8 @@ class Delaying:
         """
         seconds, topic = delayed_record.parse_delayed(packet.topic)
         key = delayed_record.encode_key(topic, uuid.uuid4().hex)
-        # By topic, so that what is due at the same time on one topic is published in the order in which it came.
-        partition = partition_of(topic.encode(), self._partitions)
+        # One scheduler per ordering key, so messages that are due together keep their order.
+        partition = self._partitioner.partition(topic.encode())
         due = delayed_record.due_header(epoch_ms() + seconds * 1_000)
         self._counters.delayed_accepted += 1
         if self._quota is not None:
@@ -61,7 +63,7 @@ class Delaying:
 
     def place(self, topic: str) -> tuple[int, int]:
         """Where a message that is begun now will stand: its source partition, and an offset that is not above it."""
-        partition = partition_of(delayed_record.parse_delayed(topic).topic.encode(), self._partitions)
+        partition = self._partitioner.partition(delayed_record.parse_delayed(topic).topic.encode())
         return delayed_record.SOURCES + partition, self._ends.get(partition, 0)
 
     def _done(self, key: bytes, message: Message | None) -> None:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from contracts import delayed_record, publish_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.ordering import TopicPartitioner
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
 from edge.gateway.delayed.partition import DelayedPartition
@@ -39,6 +40,8 @@ class TimekeeperSetting:
     """Under which it is a member of the group."""
     session_timeout_ms: int
     counters: Counters
+    partitioner: TopicPartitioner
+    """Of `tbmq.msg.all`."""
 
     @property
     def node(self) -> str:

@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 from contracts import delayed_record
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.partitioner import partition_of
 from edge.gateway.admission import Admission, will_refusal
 from edge.gateway.connection import Connection
@@ -30,7 +31,9 @@ class Door(Setting):
         super().__init__()
         self.begun: list[Publish] = []
         self.quota = Quota(2)
-        delaying = self.delaying = Delaying("delayed", 3, self.counters, self.quota)
+        delaying = self.delaying = Delaying(
+            "delayed", TopicPartitioner(DEFAULT_RULES, 3), self.counters, self.quota
+        )
         self.admission = Admission(
             self.ingress, lambda _, packet: self.begun.append(packet), delaying, self.counters
         )

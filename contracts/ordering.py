@@ -1,0 +1,140 @@
+"""Ordering keys: rules that put related MQTT topics into one Kafka partition, and so into one order (I3).
+
+Stored offsets depend on the mapping from topic to partition, so it must never change for existing rules.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import uuid
+import zlib
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from contracts.delayed_record import DELAYED_PREFIX
+from contracts.errors import ContractError, RecordError, TopicError
+from contracts.partitioner import partition_of
+from contracts.topics import EXCLUSIVE_PREFIX, parse_share, validate_filter
+
+SPARKPLUG = "spBv1.0/{group}/+/{node}/#"
+"""A Sparkplug B edge node numbers its own messages and those of its devices in one sequence."""
+MAX_RULES = 32
+"""Every publish is matched against the rules."""
+MAX_RULE_LENGTH = 256
+RULES_KEY_PREFIX = b"ordering/"
+"""Of the records in `tbmq.sys.state` that hold rules."""
+BY_RECORD_KEY = -1
+"""As a partition: the producer hashes the record's key."""
+
+_PRESETS = {"sparkplug": SPARKPLUG}
+_NONE = "none"
+_KEY_LEVEL = re.compile(r"\{[\w-]+\}")
+_MISTYPED_LEVEL = re.compile(r"[{}]|^<.*>$|^\*+$")
+
+
+@dataclass(frozen=True)
+class OrderingRules:
+    """Topic filters in which `{name}` matches one level and makes it part of the key. The first match applies.
+
+    Construction raises `ContractError` if a rule is invalid.
+    """
+
+    patterns: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if len(self.patterns) > MAX_RULES:
+            raise ContractError(f"{len(self.patterns)} ordering rules are too many: give at most {MAX_RULES}")
+        for pattern in self.patterns:
+            _validate(pattern)
+
+    @classmethod
+    def parse(cls, rules: Iterable[str]) -> OrderingRules:
+        """Parse a user's rules: patterns, `sparkplug`, or `none` alone."""
+        patterns = tuple(dict.fromkeys(_PRESETS.get(rule.lower(), rule) for rule in map(str.strip, rules)))
+        if _NONE not in map(str.lower, patterns):
+            return cls(patterns)
+        if len(patterns) > 1:
+            raise ContractError(
+                f"The ordering rule '{_NONE}' contradicts the others: give it alone or omit it"
+            )
+        return cls()
+
+    def __str__(self) -> str:
+        return ", ".join(self.patterns) or _NONE
+
+    def encode(self) -> tuple[bytes, bytes]:
+        """Key and value of a record. The key is unique, so compaction never replaces an earlier record."""
+        return RULES_KEY_PREFIX + uuid.uuid4().hex.encode(), json.dumps({"rules": self.patterns}).encode()
+
+    @classmethod
+    def decode(cls, value: bytes) -> OrderingRules:
+        """Read a record's value; raises `RecordError` if it is malformed."""
+        try:
+            match json.loads(value):
+                case {"rules": list(patterns)} if all(isinstance(one, str) for one in patterns):
+                    return cls(tuple(patterns))
+        except (ValueError, ContractError) as error:
+            raise RecordError(str(error)) from None
+        raise RecordError('expected {"rules": ["PATTERN", ...]}')
+
+
+class TopicPartitioner:
+    """Maps MQTT topics (UTF-8) to the partitions of `tbmq.msg.all` or `tbmq.msg.delayed`."""
+
+    def __init__(self, rules: OrderingRules, partitions: int) -> None:
+        self.rules = rules
+        self.partitions = partitions
+        patterns = rules.patterns if partitions > 1 else ()
+        self._matchers = [(_compile(pattern).fullmatch, pattern.encode()) for pattern in patterns]
+
+    def partition(self, topic: bytes) -> int:
+        """The partition that holds a topic's messages."""
+        partition = self.for_producer(topic)
+        return partition_of(topic, self.partitions) if partition == BY_RECORD_KEY else partition
+
+    def for_producer(self, topic: bytes) -> int:
+        """As `partition`, but `BY_RECORD_KEY` without a matching rule: librdkafka's murmur2 is much faster."""
+        for match, pattern in self._matchers:
+            if found := match(topic):
+                return zlib.crc32(b"/".join(found.groups() or (pattern,))) % self.partitions
+        return BY_RECORD_KEY
+
+
+def _as_filter(pattern: str) -> str:
+    return "/".join("+" if _KEY_LEVEL.fullmatch(level) else level for level in pattern.split("/"))
+
+
+def _validate(pattern: str) -> None:
+    invalid = f"Invalid ordering rule {pattern[:80]!r}"
+    if len(pattern) > MAX_RULE_LENGTH or not pattern.isprintable():
+        raise ContractError(f"{invalid}: use at most {MAX_RULE_LENGTH} printable characters")
+    filter = _as_filter(pattern)
+    if any(map(_MISTYPED_LEVEL.search, filter.split("/"))):
+        raise ContractError(f"{invalid}: write a key level as {{name}}, and wildcards as + or #")
+    try:
+        validate_filter(filter)
+    except TopicError as error:
+        raise ContractError(f"{invalid}: {error}") from None
+    if parse_share(filter) or filter.startswith((DELAYED_PREFIX, EXCLUSIVE_PREFIX)):
+        raise ContractError(f"{invalid}: rules match the topic that subscribers see, so omit the $ prefix")
+    if "+" not in filter and "#" not in filter:
+        raise ContractError(
+            f"{invalid}: it matches only one topic; give a pattern such as 'devices/{{id}}/#', 'sparkplug' or 'none'"
+        )
+
+
+def _compile(pattern: str) -> re.Pattern[bytes]:
+    def expression(level: str) -> str:
+        if _KEY_LEVEL.fullmatch(level):
+            return "([^/]*+)"
+        return {"+": "[^/]*+", "#": ".*"}.get(level) or re.escape(level)
+
+    head = r"(?!\$)" if _as_filter(pattern)[0] in "+#" else ""  # [MQTT-4.7.2-1]
+    levels = "/".join(map(expression, pattern.removesuffix("/#").split("/")))
+    tail = "(?:/.*)?" if pattern.endswith("/#") else ""  # `a/#` also matches `a`
+    return re.compile((head + levels + tail).encode(), re.DOTALL)
+
+
+DEFAULT_RULES = OrderingRules((SPARKPLUG,))
+"""Of a new cluster."""
