@@ -63,7 +63,9 @@ class ClusterPart:
             life.me,
             life.session_timeout_ms,
             round(config.app_removal_delay * 1_000),
-            Transactions(life.kafka, life.topics, life.destinations, returned, self.fresh_headers),
+            Transactions(
+                life.kafka, life.topics, life.partitioner, life.destinations, returned, self.fresh_headers
+            ),
             config.quotas,
         )
         liveness = self.owner.liveness

@@ -11,6 +11,7 @@ from functools import partial
 
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
+from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.shared_record import RecordHeaders
 from edge.gateway.fresh_headers import Header
@@ -39,6 +40,7 @@ class Publication:
 def publish(
     transaction: Transaction,
     topics: KafkaTopics,
+    partitioner: TopicPartitioner,
     publications: Sequence[Publication],
     subscriptions_read: Header,
 ) -> None:
@@ -47,6 +49,7 @@ def publish(
     Args:
         transaction: Where to write.
         topics: The names of the Kafka topics.
+        partitioner: Of `tbmq.msg.all`.
         publications: What is to be published, in order.
         subscriptions_read: How far this gateway has read the subscription log (contracts.retained_record).
 
@@ -63,7 +66,8 @@ def publish(
     for number, one in enumerate(publications):
         headers = [*one.headers, *([one.routes] if one.routes else [])]
         note = partial(durable, number) if one.is_retained else None
-        transaction.produce(topics.publishes, one.value, one.topic, headers, on_delivery=note)
+        partition = partitioner.for_producer(one.topic)
+        transaction.produce(topics.publishes, one.value, one.topic, headers, partition, on_delivery=note)
     if not retained:
         return
     transaction.flush()

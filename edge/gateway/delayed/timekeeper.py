@@ -127,7 +127,13 @@ class Timekeeper(Role[DelayedPartition]):
         with batch.transaction(partition.number) as transaction:
             for key in published:
                 transaction.produce(self._topics.delayed, None, key, partition=partition.number)
-            publish(transaction, self._topics, publications, self._headers.subscriptions_read)
+            publish(
+                transaction,
+                self._topics,
+                self._setting.partitioner,
+                publications,
+                self._headers.subscriptions_read,
+            )
         for key in (*published, *gone):
             partition.agenda.remove(key)
         self._setting.counters.delayed_published += len(published)

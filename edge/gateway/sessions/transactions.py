@@ -14,6 +14,7 @@ from contracts import (
     session_record,
 )
 from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
+from contracts.ordering import TopicPartitioner
 from contracts.persisted_record import EventKind
 from contracts.persisted_record import Message as PersistedMessage
 from edge.gateway.fresh_headers import FreshHeaders
@@ -56,6 +57,7 @@ class Transactions:
         self,
         kafka: Kafka,
         topics: KafkaTopics,
+        partitioner: TopicPartitioner,
         destinations: Destinations,
         returned: Returned | None = None,
         fresh_headers: FreshHeaders | None = None,
@@ -65,6 +67,7 @@ class Transactions:
         Args:
             kafka: The cluster.
             topics: The names of the Kafka topics.
+            partitioner: Of `tbmq.msg.all`, for wills.
             destinations: Knows which response topics are unavailable.
             returned: Finds the messages that an ended session returns to its share groups; None without a store.
             fresh_headers: Finds the in-band routes of wills.
@@ -73,7 +76,7 @@ class Transactions:
             KafkaNotReadyError: Kafka is unreachable, or a topic is missing.
         """
         self._kafka, self._topics, self._destinations = kafka, topics, destinations
-        self._wills = WillPublications(kafka, topics, fresh_headers)
+        self._wills = WillPublications(kafka, topics, partitioner, fresh_headers)
         self._plain = PlainEffects(kafka, topics, partition_count(kafka, topics.subscriptions))
         self._plain.prepare()
         self._removal = TopicRemoval(kafka, topics)

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from contracts import headers as h
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
-from contracts.partitioner import partition_of
+from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import WILL
@@ -25,7 +25,6 @@ from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
-from kafkaio.topics import partition_count
 from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
@@ -45,19 +44,23 @@ class Prepared:
 class WillPublications:
     """Makes records of wills; it blocks."""
 
-    def __init__(self, kafka: Kafka, topics: KafkaTopics, fresh_headers: FreshHeaders | None = None) -> None:
+    def __init__(
+        self,
+        kafka: Kafka,
+        topics: KafkaTopics,
+        partitioner: TopicPartitioner,
+        fresh_headers: FreshHeaders | None = None,
+    ) -> None:
         """Prepare to publish.
 
         Args:
             kafka: Bootstrap servers.
             topics: The names of the Kafka topics.
+            partitioner: Of `tbmq.msg.all`.
             fresh_headers: Finds in-band routes (I2); None where nobody subscribes.
-
-        Raises:
-            KafkaNotReadyError: Kafka does not answer, or has no such topic.
         """
         self._kafka, self._topics, self._topic = kafka, topics, topics.publishes
-        self._sources = partition_count(kafka, topics.publishes)
+        self._partitioner = partitioner
         self._fresh_headers = fresh_headers
 
     def prepare(self, wills: Sequence[PublishWill]) -> Prepared:
@@ -90,7 +93,7 @@ class WillPublications:
         """Add the prepared records to a transaction."""
         headers = self._fresh_headers
         read = retained_record.subscriptions_header({}) if headers is None else headers.subscriptions_read
-        publish(transaction, self._topics, prepared.publications, read)
+        publish(transaction, self._topics, self._partitioner, prepared.publications, read)
         for message in prepared.there:
             published = [one for one in record_headers(message) if one[0] != h.ROUTES]
             will = Publication(message.key() or b"", message.value() or b"", published)
@@ -102,7 +105,7 @@ class WillPublications:
         for effect in wills:
             at_ms = effect.kept.begun_at_ms
             if at_ms is not None:
-                partition = partition_of(effect.kept.will.topic.encode(), self._sources)
+                partition = self._partitioner.partition(effect.kept.will.topic.encode())
                 begun[partition] = min(at_ms, begun.get(partition, at_ms))
         wanted = {effect.kept.connection.encode() for effect in wills}
         found: dict[bytes, Message] = {}

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Message, Producer
 
 from contracts import publish_record, retained_record
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
 from contracts.retained_record import subscriptions_header
 from edge.gateway.publications import Publication, publish
@@ -20,6 +21,7 @@ from tests.edge.gateway.conftest import Cluster
 
 pytestmark = pytest.mark.live
 
+PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
 READ = subscriptions_header({0: 3, 1: 4})
 ROUTES = publish_record.routes_header([])
 
@@ -52,7 +54,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
         publication(b"b", b"2", retain=False),
         publication(b"c", b"", retain=True),
     ]
-    publish(Transaction(producer), topics, wanted, READ)
+    publish(Transaction(producer), topics, PARTITIONER, wanted, READ)
     producer.commit_transaction(30)
     published = {message.key(): position_of(message) for message in records(cluster, topics.publishes)}
     assert published.keys() == {b"a", b"b", b"c"}
@@ -74,7 +76,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
 
 
 def test_what_is_rolled_back_is_nowhere(cluster: Cluster, producer: Producer) -> None:
-    publish(Transaction(producer), cluster.topics, [publication(b"a", b"1", retain=True)], READ)
+    publish(Transaction(producer), cluster.topics, PARTITIONER, [publication(b"a", b"1", retain=True)], READ)
     producer.abort_transaction(30)
     assert not records(cluster, cluster.topics.publishes)
     assert not records(cluster, cluster.topics.retained)

@@ -11,6 +11,7 @@ from confluent_kafka import TopicPartition
 from contracts import command_answer, session_event, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.kafka_topics import KafkaTopics, subscription_partition
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.session_census import Census
 from contracts.session_event import Subscription
 from edge.gateway.sessions.effects import Answer, Effect, Reply, Subscribe
@@ -50,7 +51,7 @@ def commit(brokers, monkeypatch):
     owned = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
     with (
         closing(new_consumer(kafka)) as group,
-        closing(Transactions(kafka, TOPICS, Destinations(kafka))) as work,
+        closing(Transactions(kafka, TOPICS, TopicPartitioner(DEFAULT_RULES, 1), Destinations(kafka))) as work,
     ):
         batch = GroupBatch(
             {0: owned}, {}, {0: fencing_producer(kafka, "id")}, group.consumer_group_metadata()
