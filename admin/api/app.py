@@ -7,6 +7,7 @@ from importlib.metadata import version
 from fastapi import APIRouter, FastAPI, Response
 
 from admin.api.metrics import ApiMetrics, Measured
+from admin.api.path_names import KeepEncodedSlashes
 from admin.api.problems import answer_with_problems
 from admin.api.routes import (
     authentication,
@@ -25,6 +26,7 @@ from admin.api.routes import (
     view,
 )
 from admin.api.services import Services
+from admin.api.size_limits import SizeLimits
 
 PREFIX = "/api/v1"
 
@@ -39,6 +41,8 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
         redoc_url=None,
     )
     app.state.services = services
+    app.add_middleware(KeepEncodedSlashes, prefix=PREFIX)
+    app.add_middleware(SizeLimits, logins=services.logins)
     if metrics is not None:
         app.add_middleware(Measured, metrics=metrics)
     answer_with_problems(app)

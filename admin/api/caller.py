@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import Annotated
 
 from fastapi import Depends, Request
+from starlette.requests import HTTPConnection
 
 from admin.api.problems import ProblemError
 from admin.api.services import Services
@@ -51,15 +52,21 @@ def services(request: Request) -> Services:
 Parts = Annotated[Services, Depends(services)]
 
 
+def sent_token(connection: HTTPConnection) -> tuple[str, bool]:
+    """Return the caller's unverified token, empty if there is none, and whether it comes from the cookie."""
+    scheme, _, given = connection.headers.get("Authorization", "").partition(" ")
+    if scheme.lower() == "bearer":
+        return given.strip(), False
+    return connection.cookies.get(COOKIE, ""), True
+
+
 def caller(request: Request, parts: Parts) -> Caller:
     """Whoever calls; blocking, as it asks the database.
 
     Raises:
         ProblemError: Nobody that may be here.
     """
-    scheme, _, given = request.headers.get("Authorization", "").partition(" ")
-    is_browser = scheme.lower() != "bearer"
-    token = request.cookies.get(COOKIE, "") if is_browser else given.strip()
+    token, is_browser = sent_token(request)
     login = parts.logins.find(token) if token else None
     if login is None:
         raise ProblemError(

@@ -14,6 +14,8 @@ from identity.passwords import hash_password, scram_verifiers
 class RulesModel(BaseModel):
     """What clients may do; null allows everything, an empty list nothing."""
 
+    model_config = ConfigDict(extra="forbid")  # A misspelled field would otherwise allow everything.
+
     publish: list[str] | None = None
     subscribe: list[str] | None = None
 

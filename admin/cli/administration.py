@@ -91,6 +91,7 @@ def administration(
 
         from admin.api.app import PREFIX, create_app
         from admin.api.metrics import ApiMetrics, database_check
+        from admin.api.server import server_config
         from admin.api.services import Services
         from admin.cluster.cluster import ClusterSettings, ObservedCluster
         from admin.cluster.sinks import SinkUrls
@@ -127,10 +128,7 @@ def administration(
         metrics = ApiMetrics()
         app = create_app(services, metrics)
         mount_console(app)
-        # Its loggers write as all others here do.
-        config = uvicorn.Config(
-            app, host=host, port=port, log_config=None, access_log=False, server_header=False
-        )
+        config = server_config(app, host, port)
         bound = config.bind_socket()
         bound.listen(
             config.backlog

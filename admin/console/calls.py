@@ -8,6 +8,7 @@ from typing import Any
 
 import httpx
 from fastapi import FastAPI
+from starlette.types import Receive, Scope, Send
 
 from admin.api.app import PREFIX
 from admin.api.caller import COOKIE, CSRF_HEADER
@@ -43,11 +44,10 @@ class Calls:
 
     def __init__(self, app: FastAPI, token: str, address: str) -> None:
         """`token`: the session cookie's value; `address`: where the browser is."""
-        # An error that the API did not expect comes as 500, as it would over the network.
-        transport = httpx.ASGITransport(app, raise_app_exceptions=False, client=(address, 0))
-        self._client = httpx.AsyncClient(
-            transport=transport, base_url=f"http://console{PREFIX}", cookies={COOKIE: token}
-        )
+        self._app = app
+        self._token = token
+        self._address = address
+        self._csrf_token: str | None = None
 
     async def open(self) -> Session:
         """Find out who is logged in; needed before anything can be changed.
@@ -56,7 +56,7 @@ class Calls:
             ProblemAnswer: Nobody is.
         """
         found = await self.get("/session")
-        self._client.headers[CSRF_HEADER] = found["csrf_token"]
+        self._csrf_token = found["csrf_token"]
         return Session(found["user"], found["role"], found["csrf_token"])
 
     async def get(self, path: str, **query: Any) -> Any:
@@ -65,7 +65,7 @@ class Calls:
         Raises:
             ProblemAnswer: It answered with an error.
         """
-        return await self._call("GET", path, params=_given(query))
+        return await self._call("GET", path, query)
 
     async def send(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
         """Have something changed, and return the answer; None where it has no content.
@@ -73,7 +73,7 @@ class Calls:
         Raises:
             ProblemAnswer: It answered with an error.
         """
-        return await self._call(method, path, params=_given(query), json=body)
+        return await self._call(method, path, query, json=body)
 
     async def send_text(self, path: str, text: str, media_type: str, **query: Any) -> Any:
         """Send a text that is not JSON.
@@ -82,10 +82,24 @@ class Calls:
             ProblemAnswer: It answered with an error.
         """
         headers = {"Content-Type": media_type}
-        return await self._call("POST", path, params=_given(query), content=text, headers=headers)
+        return await self._call("POST", path, query, content=text, headers=headers)
 
-    async def _call(self, method: str, path: str, **request: Any) -> Any:
-        answer = await self._client.request(method, path, **request)
+    async def _call(self, method: str, path: str, query: dict[str, Any], **request: Any) -> Any:
+        given = {name: value for name, value in query.items() if value is not None}
+
+        async def app(scope: Scope, receive: Receive, send: Send) -> None:
+            # httpx limits a URL to 64 KiB, which the longest client ids and topics exceed.
+            scope["query_string"] = str(httpx.QueryParams(given)).encode()
+            await self._app(scope, receive, send)
+
+        async with httpx.AsyncClient(
+            # An unexpected error becomes a 500, as it would over the network.
+            transport=httpx.ASGITransport(app, raise_app_exceptions=False, client=(self._address, 0)),
+            base_url=f"http://console{PREFIX}",
+            cookies={COOKIE: self._token},
+            headers={CSRF_HEADER: self._csrf_token or ""},
+        ) as client:
+            answer = await client.request(method, path, **request)
         if answer.is_success:
             return answer.json() if answer.content else None
         try:
@@ -93,7 +107,3 @@ class Calls:
         except ValueError:
             problem = {"detail": "the administration failed: its log tells more"}
         raise ProblemAnswer(answer.status_code, problem["detail"], problem.get("errors"))
-
-
-def _given(query: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in query.items() if value is not None}

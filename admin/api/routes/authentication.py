@@ -10,6 +10,7 @@ from fastapi import APIRouter
 from pydantic import BaseModel, ConfigDict
 
 from admin.api.caller import Administrator, Parts, Viewer
+from admin.api.path_names import PathName
 from admin.api.services import Services
 from contracts.state_record import Authentication
 from identity.errors import InvalidError
@@ -104,19 +105,19 @@ def forget_order(_: Administrator, parts: Parts) -> None:
 
 
 @router.get("/providers/{name}")
-def show_provider(name: str, _: Viewer, parts: Parts) -> ProviderModel:
+def show_provider(name: PathName, _: Viewer, parts: Parts) -> ProviderModel:
     """Show a provider."""
     return _provider(name, parts.providers.choices())
 
 
 @router.put("/providers/{name}")
-def put_settings(name: str, given: GivenSettings, _: Administrator, parts: Parts) -> ProviderModel:
+def put_settings(name: PathName, given: GivenSettings, _: Administrator, parts: Parts) -> ProviderModel:
     """Replace the settings of a provider; they are tried before they are stored."""
     return _provider(name, parts.providers.put_settings(name, given.settings))
 
 
 @router.delete("/providers/{name}", status_code=HTTPStatus.NO_CONTENT)
-def forget_settings(name: str, _: Administrator, parts: Parts) -> None:
+def forget_settings(name: PathName, _: Administrator, parts: Parts) -> None:
     """Forget the stored settings of a provider, its secrets too."""
     parts.providers.remove_settings(name)
 

@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from admin.api.caller import Operator, Parts, Viewer
 from admin.api.credentials_models import CredentialsModel, GivenBasic, GivenCredentials, RulesModel
 from admin.api.paging import Limit, Offset, Page, Search, page
+from admin.api.path_names import PathName
 from identity.credentials_file import read_credentials
 from identity.errors import InvalidError
 from identity.rules import Permissions
@@ -78,13 +79,13 @@ def import_credentials(
 
 
 @router.get("/credentials/{name}")
-def show_credentials(name: str, _: Viewer, parts: Parts) -> CredentialsModel:
+def show_credentials(name: PathName, _: Viewer, parts: Parts) -> CredentialsModel:
     """Show credentials."""
     return CredentialsModel.of(parts.credentials.get(name))
 
 
 @router.put("/credentials/{name}")
-def put_credentials(name: str, given: GivenCredentials, _: Operator, parts: Parts) -> CredentialsModel:
+def put_credentials(name: PathName, given: GivenCredentials, _: Operator, parts: Parts) -> CredentialsModel:
     """Replace credentials, or add them; connected clients have the new rules within a second or two."""
     if given.name != name:
         raise InvalidError(
@@ -96,14 +97,14 @@ def put_credentials(name: str, given: GivenCredentials, _: Operator, parts: Part
 
 
 @router.put("/credentials/{name}/rules")
-def put_rules(name: str, given: RulesModel, _: Operator, parts: Parts) -> CredentialsModel:
+def put_rules(name: PathName, given: RulesModel, _: Operator, parts: Parts) -> CredentialsModel:
     """Replace the rules of credentials; connected clients have them within a second or two."""
     changed = parts.credentials.change_rules({name: lambda _: given.rules()})
     return CredentialsModel.of(changed[name])
 
 
 @router.delete("/credentials/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_credentials(name: str, _: Operator, parts: Parts) -> None:
+def remove_credentials(name: PathName, _: Operator, parts: Parts) -> None:
     """Remove credentials."""
     parts.credentials.remove(name)
 

@@ -12,6 +12,7 @@ from pydantic import BaseModel
 
 from admin.api.caller import Operator, Viewer
 from admin.api.needs import NeedsCluster, NeedsStatistics
+from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
 from admin.cluster.overview import Overview, SinkSummary, sinks_of
@@ -66,7 +67,7 @@ def list_nodes(_: Viewer, cluster: NeedsCluster) -> list[Node]:
 
 
 @router.get("/nodes/{node}")
-def show_node(node: str, _: Viewer, cluster: NeedsCluster) -> Node:
+def show_node(node: PathName, _: Viewer, cluster: NeedsCluster) -> Node:
     """Show a gateway."""
     for found in nodes_of(cluster.states.view):
         if found.node == node:
@@ -75,7 +76,7 @@ def show_node(node: str, _: Viewer, cluster: NeedsCluster) -> Node:
 
 
 @router.delete("/nodes/{node}", status_code=HTTPStatus.NO_CONTENT)
-def forget_node(node: str, _: Operator, cluster: NeedsCluster) -> None:
+def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
     """Take a gateway that is silent or has stopped off the list."""
     found = {state.node: seen for state, seen in cluster.states.view.gateways()}.get(node)
     if found is None:
@@ -98,7 +99,7 @@ def list_sinks(_: Viewer, cluster: NeedsCluster) -> list[SinkSummary]:
 
 
 @router.delete("/sinks/{name}", status_code=HTTPStatus.NO_CONTENT)
-def forget_sink(name: str, _: Operator, cluster: NeedsCluster) -> None:
+def forget_sink(name: PathName, _: Operator, cluster: NeedsCluster) -> None:
     """Remove a retired sink from the list."""
     cluster.forget_sink(name)
 

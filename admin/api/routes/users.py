@@ -9,6 +9,7 @@ from fastapi import APIRouter
 from pydantic import BaseModel, Field, SecretStr
 
 from admin.api.caller import Administrator, Parts, Viewer
+from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from identity.logins import Login
 from identity.roles import Role
@@ -101,7 +102,7 @@ def add_user(given: NewUser, _: Administrator, parts: Parts) -> UserModel:
 
 
 @router.patch("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
-def change_user(name: str, given: UserChange, _: Administrator, parts: Parts) -> None:
+def change_user(name: PathName, given: UserChange, _: Administrator, parts: Parts) -> None:
     """Give a user another role or password; with another password it is logged out."""
     if given.role is not None:
         parts.users.set_role(name, given.role)
@@ -110,7 +111,7 @@ def change_user(name: str, given: UserChange, _: Administrator, parts: Parts) ->
 
 
 @router.delete("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_user(name: str, _: Administrator, parts: Parts) -> None:
+def remove_user(name: PathName, _: Administrator, parts: Parts) -> None:
     """Remove a user, its sessions and its tokens."""
     parts.users.remove(name)
 
@@ -147,7 +148,7 @@ def make_token(given: NewToken, caller: Viewer, parts: Parts) -> MadeToken:
 
 
 @router.delete("/tokens/{user}/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_token(user: str, name: str, caller: Viewer, parts: Parts) -> None:
+def remove_token(user: PathName, name: PathName, caller: Viewer, parts: Parts) -> None:
     """Make a program's token invalid: one's own, or as an administrator anybody's."""
     if user != caller.user and caller.login.role is not Role.ADMINISTRATOR:
         raise ProblemError(HTTPStatus.FORBIDDEN, "these are another user's tokens: ask an administrator")

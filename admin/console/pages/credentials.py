@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote
-
 from nicegui import ui
 from nicegui.events import UploadEventArguments
 
+from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import lines_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
@@ -40,7 +39,7 @@ async def credentials(view: View) -> None:
             view,
             f"Remove {row['name']}?",
             "Clients that use these credentials cannot connect with them any more.",
-            f"/credentials/{quote(row['name'], safe='')}",
+            f"/credentials/{encode_name(row['name'])}",
             listing.refresh,
         )
 

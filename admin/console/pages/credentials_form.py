@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from typing import Any
-from urllib.parse import quote
 
 from nicegui import ui
 
+from admin.api.path_names import encode_name
 from admin.console.fields import choice_field, lines_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
@@ -76,7 +76,7 @@ class CredentialsForm:
         """Send it to the API."""
         given = self._given()
         if self._row:
-            await self._view.calls.send("PUT", f"/credentials/{quote(given['name'], safe='')}", given)
+            await self._view.calls.send("PUT", f"/credentials/{encode_name(given['name'])}", given)
         else:
             await self._view.calls.send("POST", "/credentials", given)
         await self._done()

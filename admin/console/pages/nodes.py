@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from nicegui import ui
 
+from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal
 from admin.console.listing import Action, Cell, Column, Listing, Row, whole
 from admin.console.parts import facts, heading, notice, page_head
@@ -30,7 +31,7 @@ async def nodes(view: View) -> None:
             view,
             f"Forget {row['node']}?",
             "It is listed again as soon as it is started.",
-            f"/nodes/{quote(row['node'], safe='')}",
+            f"/nodes/{encode_name(row['node'])}",
             listing.refresh,
             verb="Forget",
         )
@@ -86,7 +87,7 @@ async def node(view: View) -> None:
 
     async def refresh() -> None:
         with view.telling():
-            found = await view.calls.get(f"/nodes/{quote(name, safe='')}")
+            found = await view.calls.get(f"/nodes/{encode_name(name)}")
             told.clear()
             with told:
                 _tell_node(found)

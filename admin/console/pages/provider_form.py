@@ -6,10 +6,10 @@ import json
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import quote
 
 from nicegui import ui
 
+from admin.api.path_names import encode_name
 from admin.console.calls import ProblemAnswer
 from admin.console.fields import choice_field, lines_field, number_field, text_field, typed, typed_lines
 from admin.console.listing import Row
@@ -77,7 +77,7 @@ class ProviderForm:
             name: value for name, read in self._fields.items() if (value := read()) not in (None, [], {})
         }
         await self._view.calls.send(
-            "PUT", f"/authentication/providers/{quote(self._row['name'], safe='')}", {"settings": given}
+            "PUT", f"/authentication/providers/{encode_name(self._row['name'])}", {"settings": given}
         )
         await self._done()
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote
-
 from nicegui import ui
 
+from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, whole
@@ -49,7 +48,7 @@ async def tokens(view: View) -> None:
             view,
             f"Remove {row['name']}?",
             "Programs that send this token are turned away from now on.",
-            f"/tokens/{quote(row['user'], safe='')}/{quote(row['name'], safe='')}",
+            f"/tokens/{encode_name(row['user'])}/{encode_name(row['name'])}",
             listing.refresh,
         )
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote
-
 from nicegui import ui
 
+from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field, typed
 from admin.console.listing import Action, Cell, Column, Listing, Row, whole
@@ -42,7 +41,7 @@ async def users(view: View) -> None:
 
         async def submit() -> None:
             given = {"role": form["role"].value, "password": typed(str(form["password"].value or ""))}
-            await view.calls.send("PATCH", f"/users/{quote(row['name'], safe='')}", given)
+            await view.calls.send("PATCH", f"/users/{encode_name(row['name'])}", given)
             await listing.refresh()
 
         form_dialog(f"Change {row['name']}", "Save", fill, submit)
@@ -66,7 +65,7 @@ async def users(view: View) -> None:
             view,
             f"Remove {row['name']}?",
             "The user is logged out, and its tokens are not valid any more.",
-            f"/users/{quote(row['name'], safe='')}",
+            f"/users/{encode_name(row['name'])}",
             listing.refresh,
         )
 

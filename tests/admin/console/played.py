@@ -13,6 +13,7 @@ from dataclasses import replace
 import uvicorn
 
 from admin.api.app import create_app
+from admin.api.server import server_config
 from admin.api.services import Services
 from admin.cli.administration import LISTENING
 from admin.cluster.kafka import Group
@@ -115,7 +116,7 @@ def main(database: str, statistics: str, *failures: str) -> None:
     threading.Thread(target=keep_saying, args=(parts, stop, failing), daemon=True).start()
     app = create_app(Services(opened, clients=played_clients().services, cluster=parts.cluster))
     mount_console(app)
-    config = uvicorn.Config(app, host="127.0.0.1", port=0, log_level="warning")
+    config = server_config(app, "127.0.0.1", 0)
     bound = config.bind_socket()
     bound.listen(config.backlog)
     where = {"http": f"http://127.0.0.1:{bound.getsockname()[1]}"}
