@@ -9,6 +9,7 @@ from pathlib import Path
 import javaproperties
 
 from admin.errors import UsageError
+from contracts.text_files import TextFileError, read_text
 
 _SETTINGS = {
     "--master": "spark.master",
@@ -109,9 +110,9 @@ def _add_spark_option(given: SubmitArguments, option: str, value: str) -> None:
 
 def _read_properties(file: Path) -> dict[str, str]:
     try:
-        properties = javaproperties.loads(file.read_text("utf-8", errors="replace"))
-    except (OSError, ValueError) as error:
-        raise UsageError(
-            f"Cannot read the properties file {file} ({error}): check its path and syntax."
-        ) from error
+        properties = javaproperties.loads(read_text(file, fallback="latin-1"))
+    except TextFileError as error:
+        raise UsageError(f"{error}.") from error
+    except ValueError as error:
+        raise UsageError(f"Cannot read the properties file {file} ({error}): check its syntax.") from error
     return {name: value.strip() for name, value in properties.items()}

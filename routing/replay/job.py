@@ -19,6 +19,7 @@ from pyspark.sql import SparkSession
 
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.text_files import read_text
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from kafkaio.errors import KafkaIOError
 from kafkaio.preflight import check_access
@@ -33,6 +34,8 @@ from routing.transforms.explained import explain_clients, explain_targets
 
 ENDED = "REPLAY ENDED"
 """The line on standard output that tells that all is written."""
+
+_MAX_FILE_BYTES = 64 << 20  # about a million assumed subscriptions
 
 
 @dataclass(frozen=True)
@@ -147,7 +150,7 @@ def _explain(spark: SparkSession, command: Command) -> None:
 def _rows(given: Sequence[str]) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = []
     for text in given:
-        lines = Path(text[1:]).read_text().splitlines() if text.startswith("@") else [text]
+        lines = read_text(Path(text[1:]), _MAX_FILE_BYTES).split("\n") if text.startswith("@") else [text]
         for line in filter(str.strip, lines):
             row = json.loads(line)
             if not isinstance(row, dict):

@@ -104,7 +104,7 @@ def test_delta_lake_gets_its_jars(printed, tmp_path, line):
         ("router --master", "--master has no value"),
         ("router --master --checkpoint c", "--master has no value"),
         ("router --conf spark.a", "spark.a=VALUE"),
-        ("router --properties-file missing.conf", "Cannot read the properties file"),
+        ("router --properties-file missing.conf", "missing.conf cannot be read"),
     ],
 )
 def test_invalid_arguments(sluicemq, line, error):
