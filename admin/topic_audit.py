@@ -18,6 +18,8 @@ from contracts.kafka_topics import (
 from contracts.topic_overrides import TopicOverrides
 from kafkaio.topic_admin import TopicState
 
+DEFAULT_PARTITIONS = 4
+"""Of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
 _UNCLEAN_ELECTION = "unclean.leader.election.enable"
 ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, _UNCLEAN_ELECTION})
@@ -25,7 +27,7 @@ ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, _UNCLEAN_ELECTI
 
 
 def shared_topics(
-    names: KafkaTopics, found: Mapping[str, TopicState], partitions: int = 4
+    names: KafkaTopics, found: Mapping[str, TopicState], partitions: int = DEFAULT_PARTITIONS
 ) -> list[KafkaTopic]:
     """The shared topics, with the partition counts that the cluster already uses.
 

@@ -17,12 +17,17 @@ from admin.cli.kafka_options import (
     topic_names,
     topic_overrides,
 )
-from admin.errors import UsageError
+from admin.cli.ordering_option import OrderingRule, ordering_rules
+from admin.errors import AdminError, UsageError
+from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
-from admin.topic_audit import ADVISORY, TopicAudit, shared_topics
+from admin.topic_audit import ADVISORY, DEFAULT_PARTITIONS, TopicAudit, shared_topics
+from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopic, KafkaTopics
+from contracts.ordering import OrderingRules
+from kafkaio.ordering import read_rules
 
 app = typer.Typer(
     help="Create, check, repair and describe the Kafka topics of a cluster.", no_args_is_help=True
@@ -31,7 +36,14 @@ app = typer.Typer(
 Nodes = Annotated[
     list[str] | None, typer.Option("--node", help="A gateway whose own topics to include; repeatable.")
 ]
-Partitions = Annotated[int, typer.Option(min=1, help="Of the topic that all messages go through.")]
+Partitions = Annotated[
+    int | None,
+    typer.Option(
+        min=1,
+        help="Of the topic that all messages go through.",
+        show_default=f"what it has; {DEFAULT_PARTITIONS} for a new cluster",
+    ),
+]
 SubscriptionPartitions = Annotated[int, typer.Option(min=1, help="Of the topic of subscriptions.")]
 SessionPartitions = Annotated[int, typer.Option(min=1, help="Of the two topics of sessions.")]
 PersistedPartitions = Annotated[
@@ -51,7 +63,7 @@ def create(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     node: Nodes = None,
-    partitions: Partitions = 4,
+    partitions: Partitions = None,
     subscription_partitions: SubscriptionPartitions = 2,
     session_partitions: SessionPartitions = 4,
     persisted_partitions: PersistedPartitions = 4,
@@ -66,6 +78,7 @@ def create(
     ] = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
+    ordering_rule: OrderingRule = None,
 ) -> None:
     """Create the topics that are missing, and leave the others unchanged.
 
@@ -73,13 +86,14 @@ def create(
     and in other topics under the prefix, are only warnings.
     """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
-    topics = names.shared(
-        partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
-    )
-    topics += _node_topics(names, node)
+    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node)
+    counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        created = administration.create(topics, replication_factor or AUTOMATIC)
-        tell("\n".join(f"Created {name}" for name in created) or "All topics were there already.")
+        topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
+        created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
+        created += administration.create(topics, replication_factor or AUTOMATIC)
+        tell(*([f"Created {name}" for name in created] or ["All topics were there already."]))
+        tell(_rules_line(administration, names))
         differences = _audit(administration, names, replication_factor).differences(topics)
     if differences:
         _print(differences)
@@ -94,7 +108,7 @@ def check(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     node: Nodes = None,
-    partitions: Partitions = 4,
+    partitions: Partitions = None,
     subscription_partitions: SubscriptionPartitions = 2,
     session_partitions: SessionPartitions = 4,
     persisted_partitions: PersistedPartitions = 4,
@@ -102,15 +116,17 @@ def check(
     replication_factor: ReplicationFactor = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
+    ordering_rule: OrderingRule = None,
 ) -> None:
     """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
-    topics = names.shared(
-        partitions, subscription_partitions, session_partitions, persisted_partitions, share_partitions
-    )
-    topics += _node_topics(names, node)
+    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node)
+    counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
+        topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         audit = _audit(administration, names, replication_factor)
+        if names.states in audit.found:
+            tell(_rules_line(administration, names, rules))
     if differences := audit.differences(topics):
         _print(differences)
         tell(f"`sluicemq topics create` adds missing topics; {_REPAIR_HINT}")
@@ -149,7 +165,7 @@ def repair(
             repair_topics(administration.admin, audit, changes, replicas)
             tell(f"Repaired {len({one.topic for one in changes})} topics.")
     if remaining := [reason for reason in obstacles.values() if reason]:
-        tell("\n".join(remaining))
+        tell(*remaining)
         raise typer.Exit(1)
 
 
@@ -157,15 +173,39 @@ def repair(
 def describe(
     kafka: KafkaServers = None, kafka_config: KafkaConfig = None, topic_prefix: TopicPrefix = DEFAULT_PREFIX
 ) -> None:
-    """List the topics that exist, with their partitions, settings and replicas."""
+    """List the topics that exist, with their partitions, settings and replicas, and the ordering rules."""
     names = topic_names(topic_prefix)
     with topic_administration(checked_connection(kafka, kafka_config)) as administration:
         found = administration.states(names)
+        rules = _rules_line(administration, names) if names.states in found else None
     table = Table(Column("Kafka topic", no_wrap=True), "partitions", "settings", "replicas")
     for state in found.values():
         settings = "\n".join(f"{name}={value}" for name, value in state.config.items())
         table.add_row(state.name, str(state.partitions), settings, str(state.replication))
     out.print(table)
+    if rules:
+        out.print(rules)
+
+
+def _publish_partitions(administration: TopicAdministration, names: KafkaTopics) -> int:
+    existing = administration.existing([names.publishes])
+    return existing[0].partitions if existing else DEFAULT_PARTITIONS
+
+
+def _rules_line(
+    administration: TopicAdministration, names: KafkaTopics, required: OrderingRules | None = None
+) -> str:
+    """Show the stored rules. Unless some are required, a user who may not read records only gets a warning."""
+    try:
+        with admin_errors():
+            found = read_rules(administration.admin.connection, names)
+    except AdminError as error:
+        if required:
+            raise
+        return f"Warning: {error}"
+    if required:
+        require_rules(found, required)
+    return f"Ordering rules: {found}"
 
 
 def _node_topics(names: KafkaTopics, nodes: list[str] | None) -> list[KafkaTopic]:

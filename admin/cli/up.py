@@ -23,6 +23,7 @@ from admin.cli.kafka_options import (
     topic_names,
     topic_overrides,
 )
+from admin.cli.ordering_option import OrderingRule, ordering_rules
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
@@ -67,8 +68,9 @@ def up(
         typer.Option(
             min=1,
             max=64,
-            help="Partitions of the Kafka topic that all messages go through.",
-            show_default="what the cluster of --kafka has, else 4",
+            help="Partitions of the Kafka topic that all messages go through. With one, a client's"
+            " messages stay in order across topics; with more, routing uses more cores.",
+            show_default="what the folder or cluster has; 1 for a new one",
         ),
     ] = None,
     batch_seconds: Annotated[
@@ -133,6 +135,7 @@ def up(
     kafka_config: KafkaConfig = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
+    ordering_rule: OrderingRule = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -172,6 +175,8 @@ def up(
         kafka=existing_cluster(kafka, kafka_config),
         topic_prefix=topic_names(topic_prefix).prefix,
         topic_overrides=topic_overrides(topic_config),
+        default_partitions=1,
+        ordering_rules=ordering_rules(ordering_rule),
     )
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)

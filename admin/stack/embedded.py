@@ -30,12 +30,14 @@ from admin.stack.router import router_part, slots_for
 from admin.stack.sink import Sinks, check_stores, sink_part
 from admin.stack.sink_announcement import announce_sinks
 from admin.stack.spark_cluster import SparkCluster
-from admin.stack.stack_kafka import DEFAULT_PARTITIONS, StackKafka
+from admin.stack.stack_kafka import StackKafka
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
+from admin.topic_audit import DEFAULT_PARTITIONS
 from contracts.archive import ArchiveFormat
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.ordering import OrderingRules
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
@@ -67,7 +69,7 @@ class StackOptions:
     kafka_heap: int = HEAP_MIB
     """MiB of Kafka's heap."""
     partitions: int | None = None
-    """Of `tbmq.msg.all`; None: what an existing cluster has, else 4."""
+    """Of `tbmq.msg.all`; None: what the folder or cluster has, else `default_partitions`."""
     batch_seconds: int | None = None
     """Length of the router's batches; None leaves it to the router."""
     persistence: bool = True
@@ -98,6 +100,9 @@ class StackOptions:
     topic_prefix: str = DEFAULT_PREFIX
     topic_overrides: TopicOverrides | None = None
     """None: those of `SLUICEMQ_TOPIC_CONFIG`."""
+    default_partitions: int = DEFAULT_PARTITIONS
+    ordering_rules: OrderingRules | None = None
+    """None: what the folder or cluster has, else the Sparkplug B rule."""
 
 
 @dataclass(frozen=True)
@@ -206,9 +211,11 @@ def embedded_stack(
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
         jobs = ["router", *(["sink"] if sinks else []), *(["admin"] if administered else [])]
         metrics = MetricsPorts([*(address.node for address in mqtt), *jobs])
-        partitions = options.partitions or DEFAULT_PARTITIONS
         if broker is None:
             partitions = stack_kafka.prepare_topics([one.node for one in mqtt], options.partitions, on_event)
+        else:  # The router needs the count for its task slots, and starts before the broker can answer.
+            stored = broker.stored_partitions(stack_kafka.topics.publishes)
+            partitions = options.partitions or stored or options.default_partitions
         with Supervisor(data.logs, [data.lock], on_event) as supervisor:
             launcher = _Launcher(supervisor, options, data, stack_kafka, partitions, metrics, on_event)
             if own_store:
@@ -243,18 +250,25 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
     topics = KafkaTopics(options.topic_prefix)
     with admin_errors():
         overrides = options.topic_overrides or configured_overrides()
+
+    def reached_by(connection: KafkaConnection) -> StackKafka:
+        is_embedded = options.kafka is None
+        return StackKafka(
+            connection, topics, overrides, is_embedded, options.default_partitions, options.ordering_rules
+        )
+
     if options.kafka:
         if options.kafka_port or options.kafka_heap != HEAP_MIB:
             raise UsageError(
                 "--kafka-port and --kafka-heap configure the embedded broker: omit them with --kafka."
             )
-        return None, StackKafka(options.kafka, topics, overrides, is_embedded=False)
+        return None, reached_by(options.kafka)
     port, controller_port = free_ports(2)
     if options.kafka_port:
         port = options.kafka_port
         require_free(LOOPBACK, port)
     broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap)
-    return broker, StackKafka(KafkaConnection(broker.bootstrap), topics, overrides, is_embedded=True)
+    return broker, reached_by(KafkaConnection(broker.bootstrap))
 
 
 def _administration(options: StackOptions, data: DataFolder) -> Administration | None:

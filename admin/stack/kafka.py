@@ -110,6 +110,11 @@ class KafkaBroker:
         command = broker_command(self._properties, self.heap_mib)
         return Part("kafka", command, marks=(STARTED,), patience=patience)
 
+    def stored_partitions(self, topic: str) -> int:
+        """A topic's partition count, from the folders `<topic>-<number>`; 0 if there is none. Works while stopped."""
+        folders = (self.data / "log").glob(f"{topic}-*")
+        return sum(folder.name.removeprefix(f"{topic}-").isdecimal() for folder in folders)
+
     @staticmethod
     def class_path() -> list[Path]:
         """The broker's jars."""

@@ -11,16 +11,16 @@ from admin.kafka_errors import admin_errors
 from admin.kafka_topics import topic_administration
 from admin.stack.data_folder import DataFolder
 from admin.stack.supervisor import Part
-from admin.topic_audit import TopicAudit, shared_topics
+from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, shared_topics
+from admin.topic_ordering import establish_rules
 from admin.topic_repair import apply_settings
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.ordering import OrderingRules
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.connection import CONFIG_VARIABLE
 from kafkaio.preflight import check_access
 from kafkaio.topics import check_cleanup_policies, topics_command
-
-DEFAULT_PARTITIONS = 4
 
 
 @dataclass(frozen=True)
@@ -31,6 +31,10 @@ class StackKafka:
     topics: KafkaTopics
     overrides: TopicOverrides
     is_embedded: bool
+    default_partitions: int = DEFAULT_PARTITIONS
+    """Of `tbmq.msg.all`, if it does not exist and no count is required."""
+    ordering_rules: OrderingRules | None = None
+    """What the cluster must have; None accepts what it has."""
 
     def attach(self, part: Part) -> Part:
         """The part with the topic prefix, the overrides and the path of the client properties; never their content."""
@@ -74,7 +78,7 @@ class StackKafka:
         with topic_administration(self.connection, self.overrides) as administration:
             admin, found = administration.admin, administration.states(self.topics)
             publishes = found.get(self.topics.publishes)
-            count = publishes.partitions if publishes else partitions or DEFAULT_PARTITIONS
+            count = publishes.partitions if publishes else partitions or self.default_partitions
             if partitions not in (None, count):
                 raise AdminError(
                     f"Kafka has {count} partitions in {self.topics.publishes}, not {partitions}: give --partitions"
@@ -82,6 +86,7 @@ class StackKafka:
                 )
             wanted = shared_topics(self.topics, found, count)
             wanted += [topic for node in nodes for topic in self.topics.of_node(node)]
+            establish_rules(administration, self.topics, self.ordering_rules)
             administration.create(wanted)
             audit = TopicAudit(self.topics, found, self.overrides)
             differences = audit.differences(topic for topic in wanted if topic.name in found)

@@ -15,6 +15,7 @@ from admin.stack.gateway import MqttAddress
 from contracts import historical_record, state_record
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopics
+from contracts.ordering import RULES_KEY_PREFIX
 from contracts.state_record import GatewayState, RouterState
 from edge.mqtt.packets import Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
@@ -178,6 +179,8 @@ async def test_gateways_and_the_router_say_how_they_are(
     while not has_told():
         message = await asyncio.to_thread(consumer.poll, 0.5)
         if message is not None and message.error() is None and message.value() is not None:
+            if message.key().startswith(RULES_KEY_PREFIX):
+                continue
             state = state_record.decode(message.key(), message.value())
             if isinstance(state, GatewayState):
                 gateways[state.node] = state

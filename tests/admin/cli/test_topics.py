@@ -1,10 +1,12 @@
 """`sluicemq topics` on one broker; tests/cluster covers replication."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.errors import KafkaNotReadyError
+from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
 from kafkaio.topics import check_cleanup_policies
 from tests.admin.topic_states import as_first_released, wait_for_setting
 
@@ -84,3 +86,17 @@ def test_errors_name_the_remedy(sluicemq, where):
     )
     assert "is fixed" in sluicemq.fails(f"topics create {where} --topic-config cleanup.policy=", status=2)
     assert "--kafka" in sluicemq.fails("topics check", status=2)
+
+
+def test_ordering_rules_are_stored_and_shown(sluicemq, where, monkeypatch):
+    assert "{name}" in sluicemq.fails(f"topics create {where} --ordering-rule a/<id>/#", status=2)
+    rules = "--ordering-rule sparkplug --ordering-rule a/{id}/#"
+    shown = "Ordering rules: spBv1.0/{group}/+/{node}/#, a/{id}/#"
+    assert shown in sluicemq.works(f"topics create {where} {rules} --partitions 1").err
+    assert shown in sluicemq.works(f"topics check {where} {rules}").err
+    assert shown in sluicemq.works(f"topics describe {where}").out
+    assert "cannot change" in sluicemq.fails(f"topics check {where} --ordering-rule none", status=1)
+
+    monkeypatch.setattr("admin.cli.topics.read_rules", Mock(side_effect=KafkaAccessError("denied")))
+    assert "Warning: denied" in sluicemq.works(f"topics create {where}").err
+    assert "denied" in sluicemq.fails(f"topics check {where} {rules}", status=1)

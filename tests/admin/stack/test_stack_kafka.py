@@ -2,6 +2,7 @@
 
 import pytest
 
+from admin.cli.up import StopRequested, up
 from admin.demo.topics import random_prefix, temporary_topics
 from admin.errors import AdminError, UsageError
 from admin.kafka_topics import topic_administration
@@ -95,3 +96,22 @@ def test_an_interrupted_demo_deletes_its_own_topics_only(kafka):
         ):
             raise KeyboardInterrupt
         wait_until(lambda: administration.admin.names(prefix) == [f"{prefix}x.a"])
+
+
+@pytest.mark.parametrize(
+    ("folders", "flag", "expected"),
+    [([], None, 1), ([], 3, 3), (["0", "1", "2", "3"], None, 4), (["0", "1", "2.5f3a-delete"], None, 2)],
+)
+def test_up_gives_only_a_new_folder_one_partition(tmp_path, monkeypatch, folders, flag, expected):
+    for suffix in folders:
+        (tmp_path / "kafka" / "log" / f"tbmq.msg.all-{suffix}").mkdir(parents=True)
+    launched = []
+
+    def stop_before_starting(launcher, *_):
+        launched.append(launcher.partitions)
+        raise StopRequested
+
+    monkeypatch.setattr("admin.stack.embedded._Launcher.start_data_path", stop_before_starting)
+    monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())
+    up(data=tmp_path, port=0, partitions=flag, admin=False, store=f"sqlite:///{tmp_path}/store.db")
+    assert launched == [expected]

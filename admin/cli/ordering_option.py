@@ -1,0 +1,30 @@
+"""`--ordering-rule`, for the commands that create or check a cluster's topics."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from admin.errors import UsageError
+from contracts.errors import ContractError
+from contracts.ordering import OrderingRules
+
+OrderingRule = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--ordering-rule",
+        metavar="RULE",
+        help="Keep related topics in one order: a pattern such as `devices/{id}/#`, `sparkplug` or `none`."
+        " Repeatable; fixed when the cluster is created.",
+        show_default="the cluster's rules; sparkplug for a new one",
+    ),
+]
+
+
+def ordering_rules(given: list[str] | None) -> OrderingRules | None:
+    """The rules of the option, or None without it; raises UsageError if one is invalid."""
+    try:
+        return OrderingRules.parse(given) if given else None
+    except ContractError as error:
+        raise UsageError(f"{error}.") from error

@@ -1,0 +1,47 @@
+"""Gives a new cluster its ordering rules before any message can be published."""
+
+from __future__ import annotations
+
+from admin.errors import AdminError
+from admin.kafka_errors import admin_errors
+from admin.kafka_topics import AUTOMATIC, TopicAdministration
+from contracts.kafka_topics import KafkaTopics
+from contracts.ordering import DEFAULT_RULES, OrderingRules
+from kafkaio.ordering import propose_rules, read_rules
+
+
+@admin_errors()
+def establish_rules(
+    administration: TopicAdministration,
+    names: KafkaTopics,
+    wanted: OrderingRules | None,
+    replication_factor: int = AUTOMATIC,
+) -> list[str]:
+    """Store the rules if the cluster is new; return the topics created for that. Call it before creating the others.
+
+    Safe to interrupt, repeat and run concurrently. A `wanted` of None accepts the rules of an existing cluster, and
+    gives a new one the default.
+
+    Raises:
+        AdminError: The cluster has other rules than those wanted, or Kafka failed.
+    """
+    admin, created = administration.admin, []
+    shared = {topic.name: topic for topic in names.shared()}
+    states = shared.pop(names.states)
+    # Not just tbmq.msg.all: if that was lost, retained messages and sessions still refer to its partitions.
+    if shared.keys().isdisjoint(admin.names()):
+        created = administration.create([states], replication_factor)
+        propose_rules(admin.connection, names, wanted or DEFAULT_RULES)
+    if wanted is not None:
+        exists = created or names.states in admin.names()
+        require_rules(read_rules(admin.connection, names) if exists else OrderingRules(), wanted)
+    return created
+
+
+def require_rules(found: OrderingRules, wanted: OrderingRules) -> None:
+    """Raise AdminError if the cluster's rules are not those wanted."""
+    if found != wanted:
+        raise AdminError(
+            f"This cluster's ordering rules are '{found}', not '{wanted}', and cannot change after its creation:"
+            " omit --ordering-rule, or use a new topic prefix or data folder."
+        )
