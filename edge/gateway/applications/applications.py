@@ -18,6 +18,7 @@ from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.feeds import Feeds
 from edge.gateway.local_subscriptions import LocalSubscriptions
+from edge.gateway.persistence.resumption import Resumption
 from edge.gateway.persistence.sender import Sender
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.states import State
@@ -79,7 +80,8 @@ class Applications(Feeds[ApplicationFeed]):
         """Deliver to a client that is just being let in; its subscriptions are in place."""
         find = partial(self._local.counting, connection)
         topic = self._names.application(connection.client_id)
-        sender = Sender(connection, topic, self._counters, find)
+        resumption = Resumption(self._local, connection, start.replay_end)
+        sender = Sender(connection, topic, self._counters, find, resumption)
         assert connection.seat is not None  # noqa: S101 - it was granted
         feed = self._feeds[connection] = ApplicationFeed(
             sender, connection.seat.id, start, self._bounds, self._counters, self._marks.see,

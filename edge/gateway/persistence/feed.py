@@ -17,6 +17,7 @@ from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
 from edge.gateway.local_subscriptions import FindSubscriptions
 from edge.gateway.persistence.acknowledgements import Acknowledgements
+from edge.gateway.persistence.resumption import Resumption
 from edge.gateway.persistence.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 
@@ -25,9 +26,17 @@ class Feed:
     """From the log to one connection; made anew for each connection of a session."""
 
     def __init__(
-        self, connection: Connection, partition: int, acknowledgements: Acknowledgements, counters: Counters,
-        find: FindSubscriptions, reload: Callable[[Feed], None], max_pending: int, max_pending_bytes: int,
-    ) -> None:  # fmt: skip
+        self,
+        connection: Connection,
+        partition: int,
+        acknowledgements: Acknowledgements,
+        counters: Counters,
+        find: FindSubscriptions,
+        reload: Callable[[Feed], None],
+        max_pending: int,
+        max_pending_bytes: int,
+        resumption: Resumption | None = None,
+    ) -> None:
         """Prepare to deliver.
 
         Args:
@@ -39,12 +48,13 @@ class Feed:
             reload: Asked to load this feed again, when more had come than it may keep.
             max_pending: How many messages it keeps; what comes beyond that stays in the log for a while.
             max_pending_bytes: The same in bytes of payload.
+            resumption: The subscriptions for messages queued before this connection; None for the current ones.
         """
         self.connection = connection
         self.client_id = connection.client_id
         self.partition = partition
         self._acknowledgements = acknowledgements
-        self._sender = Sender(connection, f"of the persisted log, {partition}", counters, find)
+        self._sender = Sender(connection, f"of the persisted log, {partition}", counters, find, resumption)
         self._reload = reload
         self._max_pending = max_pending
         self._max_pending_bytes = max_pending_bytes
@@ -108,7 +118,8 @@ class Feed:
         self.pump()
 
     def _is_full(self, record: Message) -> bool:
-        return (
+        # An empty feed takes a message of any size: no acknowledgement would trigger the reload.
+        return bool(self._backlog.pending) and (
             len(self._backlog.pending) >= self._max_pending
             or self._bytes + len(record.value) > self._max_pending_bytes
         )

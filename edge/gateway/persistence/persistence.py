@@ -17,6 +17,7 @@ from edge.gateway.local_subscriptions import LocalSubscriptions
 from edge.gateway.persistence.acknowledgements import Acknowledgements
 from edge.gateway.persistence.feed import Feed
 from edge.gateway.persistence.loading import Loading
+from edge.gateway.persistence.resumption import Resumption
 from edge.gateway.persistence.settling import KeepFound, Settling
 from edge.gateway.persistence.stretch import StretchReader
 from edge.gateway.persistence.tail import PersistedTail
@@ -124,9 +125,16 @@ class Persistence(Feeds[Feed]):
 
         find = partial(self._local.counting, connection)
         feed = self._feeds[connection] = Feed(
-            connection, partition, self._acknowledgements, self._counters, find, self._loading.load,
-            self._max_pending, self._max_pending_bytes,
-        )  # fmt: skip
+            connection,
+            partition,
+            self._acknowledgements,
+            self._counters,
+            find,
+            self._loading.load,
+            self._max_pending,
+            self._max_pending_bytes,
+            Resumption(self._local, connection, self._tail.positions[partition]),
+        )
         self._loading.load(feed, sent)
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> list[int] | None:

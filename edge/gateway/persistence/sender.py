@@ -20,6 +20,7 @@ from edge.gateway.local_subscriptions import FindSubscriptions, Subscription
 from edge.gateway.outgoing import outgoing_message
 from edge.gateway.overlaps import together
 from edge.gateway.persistence.newest import Newest
+from edge.gateway.persistence.resumption import Resumption
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
@@ -35,7 +36,12 @@ class Sender:
     """To one connection of a session that outlives it."""
 
     def __init__(
-        self, connection: Connection, log_name: str, counters: Counters, find: FindSubscriptions
+        self,
+        connection: Connection,
+        log_name: str,
+        counters: Counters,
+        find: FindSubscriptions,
+        resumption: Resumption | None = None,
     ) -> None:
         """Prepare to send.
 
@@ -44,12 +50,14 @@ class Sender:
             log_name: What the messages' offsets are offsets of, for logs.
             counters: The gateway's.
             find: Looks up by which of the client's subscriptions it gets a message.
+            resumption: The subscriptions for messages queued before this connection; None for the current ones.
         """
         self.connection = connection
         self.client_id = connection.client_id
         self._log_name = log_name
         self._counters = counters
         self._find = find
+        self._resumption = resumption
         self._newest = Newest()
         self._loop = asyncio.get_running_loop()
 
@@ -108,6 +116,8 @@ class Sender:
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         topic = None if is_copy(message.source_partition) else message.topic
         matching = self._find(topic, message.filter)
+        if self._resumption is not None:
+            matching = self._resumption.applicable(message.offset, matching)
         if not matching and is_group(message.filter):
             # It would be lost to its group if it were dropped here: that has left it to us.
             matching = {message.filter: _LEFT}
@@ -124,7 +134,7 @@ class Sender:
         qos = min(record.qos, found.subscription.qos) or (record.qos if is_owed else 0)
         if not qos:
             return None  # That came by the node's downlink.
-        if not (dup or is_owed) and self._newest.is_behind(message, matching):
+        if not (dup or is_owed) and self._newest.is_behind(message, matching, retain=record.retain):
             return None
         now = self._loop.time()
         return self.connection.core.deliver_as(

@@ -53,7 +53,7 @@ class Setting:
 
     def __init__(
         self, progress: Progress | None = None, sent: Collection[int] | None = (), replay_end: int = 0,
-        receive_maximum: int = 10, bounds: Bounds | None = None,
+        receive_maximum: int = 10, bounds: Bounds | None = None, resumption=None,
     ) -> None:  # fmt: skip
         self.client = PlayedConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
@@ -64,7 +64,7 @@ class Setting:
         connection = cast(Connection, self.client)
         self.reporting = Reporting(self._tell)
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find), "connection",
+            Sender(connection, "app", self.counters, self.client.find, resumption), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
             self.marks.see, self.reporting, self.held.append,
         )  # fmt: skip

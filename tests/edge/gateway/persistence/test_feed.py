@@ -41,14 +41,16 @@ class PlayedAcknowledgements:
 class Setting:
     """A feed and its client."""
 
-    def __init__(self, receive_maximum: int = 10, max_pending: int = 100, max_bytes: int = 10_000) -> None:
+    def __init__(
+        self, receive_maximum: int = 10, max_pending: int = 100, max_bytes: int = 10_000, resumption=None
+    ) -> None:
         self.client = PlayedConnection(receive_maximum=receive_maximum)
         self.log = PlayedAcknowledgements()
         self.counters = Counters()
         self.reloads: list[Feed] = []
         self.feed = Feed(
             cast(Connection, self.client), 0, cast(Acknowledgements, self.log), self.counters, self.client.find,
-            self.reloads.append, max_pending, max_bytes,
+            self.reloads.append, max_pending, max_bytes, resumption,
         )  # fmt: skip
 
     def publishes(self) -> list[tuple[int, bytes, bool]]:
@@ -321,3 +323,10 @@ async def test_a_rate_holds_back_and_nothing_is_lost() -> None:
     assert [payload for _, payload, _ in here.publishes()] == [b"2"]
     here.answer(PubAck(packet_id(2)))
     assert here.reloads == [here.feed]
+
+
+async def test_a_message_larger_than_the_byte_limit_is_delivered_when_nothing_is_pending():
+    here = Setting(max_bytes=3)
+    here.feed.loaded([], [], [])
+    here.feed.take(message(1, b"large"))
+    assert here.publishes() == [(packet_id(1), b"large", False)]

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
+from edge.gateway.local_subscriptions import Subscription
 from edge.gateway.persistence import newest as newest_module
 from edge.gateway.persistence.newest import Newest
 
@@ -20,9 +21,15 @@ def copy(offset: int, kind: bytes = b"new", topic: str = "t") -> Message:
     return replace(live(offset, topic), source_partition=COPIES, headers=headers)
 
 
+def held(*filters):
+    return dict.fromkeys(filters, Subscription(1))
+
+
 def sent(*messages: Message) -> list[int]:
     newest = Newest()
-    return [message.source_offset for message in messages if not newest.is_behind(message, ["#"])]
+    return [
+        message.source_offset for message in messages if not newest.is_behind(message, held("#"), retain=True)
+    ]
 
 
 def test_behind_a_copy_for_a_new_subscription_only_what_is_newer_comes() -> None:
@@ -48,17 +55,17 @@ def test_of_two_copies_the_older_does_not_come_behind_the_newer() -> None:
 
 def test_a_filter_that_was_there_before_keeps_its_messages_beside_a_new_one() -> None:
     newest = Newest()
-    assert not newest.is_behind(copy(5), ["#"])
+    assert not newest.is_behind(copy(5), held("#"))
     assert not newest.is_behind(
-        live(4), ["#", "+"]
+        live(4), held("#", "+")
     )  # [MQTT-3.8.4-3] for the one, whatever the other's copy was
-    assert newest.is_behind(live(5), ["#"])
-    assert not newest.is_behind(live(6, filter="+"), ["+", "#"])
-    assert newest.is_behind(copy(5, b"again"), ["#"])  # it came by the other filter
+    assert newest.is_behind(live(5), held("#"))
+    assert not newest.is_behind(live(6, filter="+"), held("+", "#"), retain=True)
+    assert newest.is_behind(copy(5, b"again"), held("#"))  # it came by the other filter
 
 
 def test_what_is_remembered_is_bounded() -> None:
     newest = Newest()
     for number in range(2 * newest_module._REMEMBERED):
-        newest.is_behind(live(number, f"t/{number}"), ["#"])
+        newest.is_behind(live(number, f"t/{number}"), held("#"))
     assert len(newest._sent) == newest_module._REMEMBERED
