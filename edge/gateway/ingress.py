@@ -15,6 +15,7 @@ from functools import partial
 from typing import NamedTuple
 
 from contracts.headers import Headers
+from contracts.ordering import BY_RECORD_KEY
 from contracts.publish_record import (
     MAX_ROUTES_BYTES,
     QOS_HEADERS,
@@ -82,9 +83,11 @@ class Ingress:
     def __init__(
         self, topic: str, appender: Appender, fresh: FreshRoutes, counters: Counters, max_held_bytes: int,
         *, check_payload_format: bool = False,
+        partition: Callable[[bytes], int] = lambda _topic: BY_RECORD_KEY,
     ) -> None:  # fmt: skip
         """Args: `check_payload_format` has messages refused that say that they are UTF-8 text, and are not."""
         self._topic = topic
+        self._partition = partition
         self._appender = appender
         self._append_record = appender.append
         self._fresh = fresh
@@ -213,8 +216,9 @@ class Ingress:
             if len(header[1]) > MAX_ROUTES_BYTES:
                 raise KafkaException(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
             headers.append(header)
+        key = packet.topic.encode()
         self._append_record(
-            self._topic, packet.payload, packet.topic.encode(), headers, partial(self._durable, held)
+            self._topic, packet.payload, key, headers, partial(self._durable, held), self._partition(key)
         )
 
     def _durable(self, held: Held, error: KafkaError | None, message: Message) -> None:

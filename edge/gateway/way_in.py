@@ -44,6 +44,7 @@ class WayIn:
             life.counters,
             config.max_held_bytes,
             check_payload_format=config.check_payload_format,
+            partition=life.partitioner.for_producer,
         )
         self.barrier: LogBarrier[Held] = LogBarrier(
             life.kafka, topics.subscriptions, life.tables, tail, self._release
@@ -60,7 +61,7 @@ class WayIn:
         )
         delaying = self.delayed.delaying
         self.exchanges = Exchanges(
-            life.sources, life.marks, requests.send, self._submit_noted, delaying.place
+            life.partitioner, life.marks, requests.send, self._submit_noted, delaying.place
         )
         self.ingress.confirmed = self.exchanges.confirmed
         self.admission = Admission(self.ingress, self.exchanges.begin, delaying, life.counters)

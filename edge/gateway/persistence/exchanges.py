@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from contracts.delayed_record import DELAYED_PREFIX
-from contracts.partitioner import partition_of
+from contracts.ordering import TopicPartitioner
 from contracts.session_event import (
     ExchangeBegun,
     ExchangeConfirmed,
@@ -34,20 +34,21 @@ class Exchanges:
     """The exchanges of this gateway's persistent clients."""
 
     def __init__(
-        self, sources: int, marks: SourceMarks, tell: Callable[[str, SessionEvent, Durable | None], None],
+        self, partitioner: TopicPartitioner, marks: SourceMarks,
+        tell: Callable[[str, SessionEvent, Durable | None], None],
         submit: Callable[[Connection, Publish], None],
         delayed_place: Callable[[str], tuple[int, int]] | None = None,
     ) -> None:  # fmt: skip
         """Prepare to take exchanges.
 
         Args:
-            sources: Partitions of `tbmq.msg.all`.
+            partitioner: Maps topics to the partitions of `tbmq.msg.all`.
             marks: What this gateway has seen of them; what is appended later stands behind it.
             tell: Appends a session's event for its owner.
             submit: Takes a publish on its way to Kafka.
             delayed_place: Tells the source partition, and the place from which on, of a publish to `$delayed/…`.
         """
-        self._sources = sources
+        self._partitioner = partitioner
         self._marks = marks
         self._tell = tell
         self._submit = submit
@@ -70,7 +71,7 @@ class Exchanges:
     def _place(self, topic: str) -> tuple[int, int]:
         if self._delayed_place is not None and topic.startswith(DELAYED_PREFIX):
             return self._delayed_place(topic)
-        source = partition_of(topic.encode(), self._sources)
+        source = self._partitioner.partition(topic.encode())
         return source, self._marks.seen(source) + 1
 
     def confirmed(self, connection: Connection, packet_id: int) -> None:
