@@ -127,6 +127,8 @@ class GatewayState:
     counters: Mapping[str, int] = field(default_factory=dict)
     """As in `tbmq.sys.historical.data`."""
     failing: tuple[FailingCheck, ...] = ()
+    unauthenticated_listeners: tuple[str, ...] = ()
+    """HOST:PORT of the listeners beyond loopback that accept any client."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
-from admin.cluster.problems import problems
+from admin.cluster.problems import problems, security_problems
 from admin.cluster.states import LIVING, SILENT, STOPPED, Seen, StateView
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck, Rates, RouterState
@@ -78,6 +78,8 @@ class Overview:
     warnings: list[str]
     """For people; none when all is well."""
     sinks: list[SinkSummary] = field(default_factory=list)
+    security_warnings: list[str] = field(default_factory=list)
+    """Insecure settings, which do not affect health."""
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -110,6 +112,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         router=router,
         warnings=outage + [problem.text for problem in problems(view)],
         sinks=sinks_of(view),
+        security_warnings=[problem.text for problem in security_problems(view)],
     )
 
 

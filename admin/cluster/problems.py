@@ -31,6 +31,20 @@ def problems(view: StateView) -> list[Problem]:
     return [*_of_gateways(view), *_of_router(view), *_of_sinks(view)]
 
 
+def security_problems(view: StateView) -> list[Problem]:
+    """Insecure settings. They may be deliberate, so they do not make a cluster unhealthy."""
+    return [
+        _problem(
+            f"Gateway {state.node}",
+            "unauthenticated",
+            f"accepts clients on {', '.join(state.unauthenticated_listeners)} without authentication:"
+            " enable an authentication provider, or listen on loopback",
+        )
+        for state, seen in view.gateways()
+        if seen.life == LIVING and state.unauthenticated_listeners
+    ]
+
+
 def _of_gateways(view: StateView) -> Iterator[Problem]:
     gateways = view.gateways()
     for state, seen in gateways:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from contracts.publish_record import connection_headers
 from contracts.state_record import Authentication
+from edge.gateway.access.exposure import Exposure
 from edge.gateway.connection import Connection
 from edge.gateway.metrics.component_health import ComponentHealth
 from edge.gateway.node_life import NodeLife
@@ -15,7 +16,6 @@ from edge.gateway.system_topics.steady_records import SteadyRecords
 from edge.gateway.system_topics.system_topics import SystemTopics
 from edge.gateway.way_in import WayIn
 from edge.mqtt.protocol import ProtocolVersion
-from kafkaio.topics import partition_count
 
 
 class SelfReport:
@@ -41,9 +41,6 @@ class SelfReport:
             addresses: Tells where it listens.
             authentication: Tells how clients are authenticated.
             health: Reports failing components.
-
-        Raises:
-            KafkaNotReadyError: Kafka lacks a topic.
         """
         config, topics, local = life.config, life.topics, life.local
         own.headers = connection_headers("", life.node, ProtocolVersion.V5)
@@ -56,8 +53,6 @@ class SelfReport:
             nodes,
             lambda: len(local),
         )
-        if config.historical_interval:
-            partition_count(life.kafka, topics.historical)  # or it is told that the topic is missing
         self.history = History(
             topics.historical,
             life.node,
@@ -68,8 +63,7 @@ class SelfReport:
             lambda: len(local),
             lambda: seen(way_in.router_view),
         )
-        if config.state_interval:
-            partition_count(life.kafka, topics.states)  # as above
+        self._exposure = Exposure(config, addresses, authentication)
         state = NodeState(
             NodeParts(
                 life.node,
@@ -83,12 +77,14 @@ class SelfReport:
                 authentication,
                 config.strategies,
                 health.failing,
+                self._exposure.check,
             )
         )
         self.state = SteadyRecords(topics.states, config.state_interval, life.appender, state.record)
 
     def start(self) -> None:
-        """Tell, from now on."""
+        """Start reporting; the listeners must be open."""
+        self._exposure.check()
         self.system.start()
         self.history.start()
         self.state.start()

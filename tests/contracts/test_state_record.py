@@ -51,7 +51,8 @@ def test_golden_bytes() -> None:
         b'"messages":{"in_per_s":1.5,"out_per_s":2.5,"dropped_per_s":0.0},"memory_bytes":1024,"cpu_percent":12.5,'
         b'"router":{"generation":4,"table_version":[7,9],"latency_ms":{"last":1.0,"p50":2.0,"p99":3.0,"probes":4},'
         b'"outstanding_probes":0,"backlog":5,"routed":[6]},"authentication":{"providers":["basic"],"source":"database","error":null},'
-        b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[]}'
+        b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
+        b'"unauthenticated_listeners":[]}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"

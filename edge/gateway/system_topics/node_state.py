@@ -44,6 +44,7 @@ class NodeParts:
     authentication: Callable[[], Authentication]
     strategies: Strategies
     failing: Callable[[], tuple[FailingCheck, ...]] = tuple
+    unauthenticated_listeners: Callable[[], tuple[str, ...]] = tuple
 
 
 @dataclass(frozen=True)
@@ -98,6 +99,7 @@ class NodeState:
                 share_strategies={"": default.value} | {name: one.value for name, one in groups.items()},
                 counters=counters,
                 failing=() if is_last else parts.failing(),
+                unauthenticated_listeners=parts.unauthenticated_listeners(),
             )
         )
 

@@ -96,3 +96,14 @@ def test_warnings_say_what_is_amiss() -> None:
         "The router skips missing or unavailable topics: tbmq.x.",
         "The router does not answer gw1: messages wait in Kafka.",
     ]
+
+
+def test_a_running_gateway_without_authentication_is_a_security_warning() -> None:
+    view = StateView()
+    exposed = replace(GATEWAY, unauthenticated_listeners=("0.0.0.0:1883",))
+    view.take(*state_record.encode(exposed), is_new=True)
+    view.take(*state_record.encode(replace(exposed, node="gw2", is_stopped=True)), is_new=True)
+    found = overview(view, None)
+    [warning] = found.security_warnings
+    assert "gw1 accepts clients on 0.0.0.0:1883 without authentication" in warning
+    assert not found.warnings
