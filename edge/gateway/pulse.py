@@ -1,14 +1,18 @@
-"""The pulse: tells when this process has stood still for so long that others may have been given its clients.
+"""The stall watchdog: detects that the process was frozen for so long that its sessions may have moved (I7).
 
-A gateway that was stopped (SIGSTOP, a machine that froze) goes on where it stood: packets of clients that have long
-been let in elsewhere are in its sockets, publishes of theirs in its queues. Its owners' word that it must disconnect
-them comes too late for those. So whatever takes a step for a client looks at the pulse first.
+A gateway that resumes after SIGSTOP or a machine freeze still has packets in its sockets and queues from clients that
+have since connected elsewhere. The owners' disconnect requests arrive too late for those, so code that acts for a
+client calls `check` first.
+
+A busy event loop is not a freeze: other threads keep the gateway in the owners' group, so it keeps its sessions.
+Therefore a thread measures freezes, and the loop's delay is only reported.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import threading
 import time
 from collections.abc import Callable
 
@@ -18,48 +22,55 @@ _BEAT = 0.5  # seconds
 
 
 class Pulse:
-    """Beats in the event loop; a beat that is very late is as if the process had been away."""
+    """Watches the process from a thread, and the event loop from a timer."""
 
     def __init__(
-        self, limit: float, stood_still: Callable[[], None], clock: Callable[[], float] | None = None
+        self, limit: float, on_frozen: Callable[[], None], clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """Begin to beat.
+        """Start watching.
 
         Args:
-            limit: Seconds without a beat, above which it counts as away; less than others wait before they act.
-            stood_still: Called then, before anything else is done.
-            clock: Seconds; None for the event loop's clock.
+            limit: The longest harmless freeze in seconds; less than other gateways wait before they declare a loss.
+            on_frozen: Called in the event loop by the first `check` after a longer one.
+            clock: Monotonic seconds; it must advance while the loop is busy.
         """
-        self._limit = limit
-        self._stood_still = stood_still
-        self._loop = asyncio.get_running_loop()
-        self._clock = clock or self._loop.time
-        self._last = self._clock()
-        self._timer = self._loop.call_later(_BEAT, self._beat)
-        self._beat_at = time.monotonic()  # the loop's own clock stands still while the loop does
         self.delay = 0.0
-        """Seconds by which the last beat was late: how long the event loop had others to do first."""
+        """Seconds by which the event loop's last timer was late."""
+        self._limit = limit
+        self._on_frozen = on_frozen
+        self._clock = clock
+        self._running_at = self._beat_at = clock()
+        self._loop = asyncio.get_running_loop()
+        self._timer = self._loop.call_later(_BEAT, self._beat)
+        self._stopping = threading.Event()
+        threading.Thread(target=self._watch, name="stall-watchdog", daemon=True).start()
 
     @property
     def still_for(self) -> float:
-        """Seconds since the last beat that was due; 0 between beats. Any thread may ask."""
-        return max(0.0, time.monotonic() - self._beat_at - _BEAT)
+        """Seconds for which the event loop's timer is overdue. Any thread may ask."""
+        return max(0.0, self._clock() - self._beat_at - _BEAT)
 
     def check(self) -> None:
-        """Look whether it has beaten lately; cheap enough for each packet."""
+        """Report a freeze, once; cheap enough for each packet."""
         now = self._clock()
-        if now - self._last > self._limit:
-            log.warning("stood still for %.1f s: connected clients are sent away", now - self._last)
-            self._last = now
-            self._stood_still()
+        if (gap := now - self._running_at) > self._limit:
+            log.warning("The process was frozen for %.1f s; disconnecting all clients", gap)
+            self._running_at = now
+            self._on_frozen()
 
     def stop(self) -> None:
-        """Beat no more."""
+        """Stop watching."""
         self._timer.cancel()
+        self._stopping.set()
+
+    def _watch(self) -> None:
+        while not self._stopping.wait(_BEAT):
+            now = self._clock()
+            if now - self._running_at <= self._limit:  # a longer gap stays until `check` has seen it
+                self._running_at = now
 
     def _beat(self) -> None:
         self.delay = self.still_for
         self.check()
-        self._last = self._clock()
-        self._beat_at = time.monotonic()
+        self._beat_at = self._clock()
         self._timer = self._loop.call_later(_BEAT, self._beat)
