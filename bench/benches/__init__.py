@@ -13,6 +13,7 @@ from bench.benches.authorization import measure_authorization
 from bench.benches.backlog import measure_backlog
 from bench.benches.connections import measure_connections
 from bench.benches.fanout import measure_fanout
+from bench.benches.filters import measure_filters
 from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
 from bench.benches.junk import measure_junk
@@ -49,6 +50,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "replay": measure_replay,
     "offline": measure_offline,
     "aged-logs": measure_aged_logs,
+    "filters": measure_filters,
     "authentication": measure_authentication,
     "authorization": measure_authorization,
     "administration": measure_administration,

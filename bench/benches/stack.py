@@ -18,6 +18,7 @@ from bench.figures import Bars, Figure, Result, at_most
 from bench.load.ingest import IngestLoad
 from bench.load.process import ROOT, run
 from bench.processes import CpuMeter, name_of, proportional_bytes, tree
+from bench.stacks import PARTITIONS
 
 _SETTLE = 20.0
 """Seconds of idleness before memory is read, so that a batch's start is over."""
@@ -71,6 +72,7 @@ def _largest(cpu: dict[str, float]) -> str:
 def _up(data: Path) -> Iterator[tuple[dict[str, Any], float, int]]:
     """Run `sluicemq up`; gives what READY says, the seconds until it said so, and the process id."""
     command = [sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data)]
+    command += ["--partitions", str(PARTITIONS)]
     began_at = time.monotonic()
     told = data.with_suffix(".err")
     with (
