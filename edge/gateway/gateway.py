@@ -256,7 +256,6 @@ class Gateway:
             await self._access.close()
         await self.sessions.close(_FAREWELL)
         report.system.publish_events()
-        delivery.application_shares.turns.stop()
         delivery.subscribing.stop()
         await _stopped(delivery.application_shares, self.dispatcher, self.delayed)
         self._tracing.stop()

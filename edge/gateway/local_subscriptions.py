@@ -7,7 +7,7 @@ is found as the router finds it: one look-up for each shape in use.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Generic, TypeVar
@@ -81,7 +81,10 @@ class LocalSubscriptions(Generic[Subscriber]):
 
     def remove(self, subscriber: Subscriber, filter: str) -> bool:
         """Remove one the subscriber holds; True when nobody here holds the filter any more."""
-        self._filters[subscriber].discard(filter)
+        filters = self._filters[subscriber]
+        filters.remove(filter)
+        if not filters:
+            del self._filters[subscriber]
         holders = self._by_filter[filter]
         del holders[subscriber]
         if not holders:
@@ -90,14 +93,12 @@ class LocalSubscriptions(Generic[Subscriber]):
         return not holders
 
     def filters(self, subscriber: Subscriber) -> list[str]:
-        """The filters of one subscriber."""
+        """A copy of one subscriber's filters."""
         return list(self._filters.get(subscriber, ()))
 
-    def drop(self, subscriber: Subscriber) -> Iterator[tuple[str, bool]]:
-        """Remove a subscriber; yields each filter, and whether nobody here holds it any more."""
-        for filter in self._filters.get(subscriber, set()).copy():
-            yield filter, self.remove(subscriber, filter)
-        self._filters.pop(subscriber, None)
+    def view(self, subscriber: Subscriber) -> Container[str]:
+        """One subscriber's filters without copying them; valid until they change."""
+        return self._filters.get(subscriber, ())
 
     def holders(self, filter: str) -> Mapping[Subscriber, Subscription]:
         """Everyone here who holds a filter."""

@@ -15,7 +15,6 @@ from collections.abc import Collection
 from contracts.application_shares import consumer_group, share_target
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import ShareFilter, parse_share
-from edge.gateway.application_shares.turns import Refused
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
 from kafkaio.clients import new_consumer
@@ -38,13 +37,13 @@ class Entities:
         self._kafka, self._topics = kafka, topics
         self._found: dict[str, float] = {}
 
-    async def refused(self, groups: Collection[str]) -> Refused:
+    async def refused(self, groups: Collection[str]) -> dict[str, int]:
         """Those groups that cannot be subscribed; all others have begun."""
         known_since = time.monotonic() - _REMEMBERED
-        unknown = [group for group in groups if self._found.get(group, -1.0) < known_since]
+        unknown = [group for group in dict.fromkeys(groups) if self._found.get(group, -1.0) < known_since]
         return await asyncio.to_thread(self._look, unknown) if unknown else {}
 
-    def _look(self, groups: Collection[str]) -> Refused:
+    def _look(self, groups: Collection[str]) -> dict[str, int]:
         refused: dict[str, int] = {}
         for group in groups:
             share = parse_share(group)

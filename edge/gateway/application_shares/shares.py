@@ -9,7 +9,6 @@ from contracts.topics import parse_share
 from edge.gateway.application_shares.dispatcher import EntityDispatcher, EntitySetting
 from edge.gateway.application_shares.entities import Entities
 from edge.gateway.application_shares.members import Member, Members
-from edge.gateway.application_shares.turns import Turns
 from telemetry.health import Failure
 
 
@@ -19,8 +18,8 @@ class ApplicationShares:
     def __init__(self, setting: EntitySetting) -> None:
         """Prepare; nothing is begun before the first member comes."""
         self._setting = setting
-        self.turns = Turns(Entities(setting.kafka, setting.topics).refused)
-        """In which clients subscribe."""
+        self.entities = Entities(setting.kafka, setting.topics)
+        """Checks groups before clients subscribe to them."""
         self._loop = asyncio.get_running_loop()
         self._members: dict[str, Members] = {}
         self._dispatchers: dict[str, EntityDispatcher] = {}

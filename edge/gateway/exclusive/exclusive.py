@@ -9,17 +9,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import replace
 
 from contracts import session_event
 from contracts.session_event import SessionEvent, Subscribed, Unsubscribed
 from contracts.shared_record import is_group
 from contracts.topics import EXCLUSIVE_PREFIX, is_exclusive, parse_exclusive
-from edge.gateway.application_shares.turns import Refused
 from edge.gateway.connection import Connection
 from edge.gateway.exclusive.claims import CLAIMED, HELD, ExclusiveClaims
-from edge.mqtt.events import SubscribeReceived
+from edge.mqtt.packets import Subscription
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from kafkaio import KafkaError, Message
@@ -58,21 +57,26 @@ class Exclusive:
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def refused(self, connection: Connection, held: Iterable[str], filters: Iterable[str]) -> Refused:
-        """Claim filters for a client; those that it can't have, and why.
+    async def refused(
+        self, connection: Connection, held: Container[str], filters: Iterable[str]
+    ) -> dict[str, int]:
+        """Claim filters for a client, concurrently; returns the reason codes of those that are rejected.
 
         Args:
             connection: The client's.
             held: What it holds already.
             filters: As written.
         """
-        found = {}
+        found: dict[str, int] = {}
+        wanted = []
         for filter in dict.fromkeys(filters):
             if not self._is_enabled or not _is_valid(filter):
                 found[filter] = ReasonCode.TOPIC_FILTER_INVALID
-            elif filter not in held and not await self._claim(connection, filter):
-                found[filter] = ReasonCode.QUOTA_EXCEEDED
-        return found
+            elif filter not in held:
+                wanted.append(filter)
+        outcomes = await asyncio.gather(*(self._claim(connection, filter) for filter in wanted))
+        taken = [filter for filter, holds in zip(wanted, outcomes, strict=True) if not holds]
+        return found | dict.fromkeys(taken, ReasonCode.QUOTA_EXCEEDED)
 
     def claim_again(self, connection: Connection, filter: str) -> None:
         """A session that says it holds a filter goes on here: if another client has it meanwhile, it is given up."""
@@ -87,13 +91,13 @@ class Exclusive:
 
     async def _claim(self, connection: Connection, filter: str) -> bool:
         client_id, seat = connection.client_id, connection.seat
-        if seat is None:
+        if seat is None or _is_closed(connection):
             return False
         claim = _claim_of(filter, HELD)
         if not await self._told(client_id, Subscribed(self._node, seat.id, (claim,))):
             return False
         holds = await self._read(connection, claim)
-        if holds and connection.core.state is not State.CLOSED:
+        if holds and not _is_closed(connection):
             self._serve(connection, claim)
             self._write(connection, claim, _unheard)
             return True
@@ -104,7 +108,7 @@ class Exclusive:
     async def _claim_again(self, connection: Connection, filter: str) -> None:
         claim = _claim_of(filter, HELD)
         holds = await self._read(connection, claim)
-        if connection.core.state is State.CLOSED:
+        if _is_closed(connection):
             return
         if holds:
             self._write(connection, claim, _unheard)
@@ -145,23 +149,21 @@ class Exclusive:
         return await written
 
 
-def unwrapped(event: SubscribeReceived, refused: Refused) -> SubscribeReceived:
-    """A SUBSCRIBE as it goes on: what it has claimed, it gets by the filter without its prefix."""
-    packet = event.packet
-    if not any(is_exclusive(one.filter) for one in packet.subscriptions):
-        return event
-    plain = [
-        one if one.filter in refused else replace(one, filter=parse_exclusive(one.filter) or one.filter)
-        for one in packet.subscriptions
-    ]
-    return SubscribeReceived(replace(packet, subscriptions=tuple(plain)))
+def unwrapped(wanted: Subscription) -> Subscription:
+    """The subscription that delivers messages: for an exclusive one, that to the filter without its prefix."""
+    plain = parse_exclusive(wanted.filter)
+    return replace(wanted, filter=plain) if plain else wanted
 
 
-def together(filter: str, held: Iterable[str]) -> tuple[str, ...]:
+def together(filter: str, held: Container[str]) -> tuple[str, ...]:
     """What ends when a client unsubscribes from a filter: its claim, if it has one, and what it gets by it."""
     plain = parse_exclusive(filter) or filter
     claim = EXCLUSIVE_PREFIX + plain
     return (plain, claim) if claim in held else (filter,)
+
+
+def _is_closed(connection: Connection) -> bool:
+    return connection.core.state is State.CLOSED
 
 
 def _is_valid(filter: str) -> bool:

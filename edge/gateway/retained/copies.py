@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import deque
+from collections import OrderedDict
 from collections.abc import Callable
 
 from edge.gateway.connection import Connection
@@ -44,22 +44,27 @@ class Copies:
         self._local = local
         self._counters = counters
         self._loop = asyncio.get_running_loop()
-        self._readings: deque[Reading] = deque()
+        self._readings: OrderedDict[Reading, None] = OrderedDict()
+        self._by_filter: dict[str, set[Reading]] = {}
         self._next: Retained | None = None
         self._is_due = False
         self._waits = False
 
     def add(self, reading: Reading) -> None:
         """Send one filter's copies after those that are under way."""
-        self._readings.append(reading)
+        self._readings[reading] = None
+        self._by_filter.setdefault(reading.filter, set()).add(reading)
         self._connection.wants_more = self.pump
-        self.pump()
+        if not self._is_due:
+            self.pump()
 
     def drop(self, filter: str | None = None) -> None:
         """Send no more of a filter's copies; or of any."""
-        if self._readings and filter in (None, self._readings[0].filter):
+        if self._readings and filter in (None, self._first.filter):
             self._next = None
-        self._readings = deque(one for one in self._readings if filter not in (None, one.filter))
+        for dropped in list(self._by_filter) if filter is None else (filter,):
+            for reading in self._by_filter.pop(dropped, ()):
+                del self._readings[reading]
 
     def pump(self) -> None:
         """Send what there is room for."""
@@ -72,7 +77,7 @@ class Copies:
                 if self._is_due:
                     break
                 continue
-            if not self._send(self._readings[0], retained):
+            if not self._send(self._first, retained):
                 break
             self._next = None
             sent += 1
@@ -85,14 +90,21 @@ class Copies:
         if not self._readings:
             self._connection.wants_more = None
 
+    @property
+    def _first(self) -> Reading:
+        return next(iter(self._readings))
+
     def _look(self) -> Retained | None:
         """The next copy; None where others are to have their turn, or a filter's copies are at their end."""
         if self._next is not None:
             return self._next
         try:
-            self._next = next(self._readings[0].found)
+            self._next = next(self._first.found)
         except StopIteration:
-            self._readings.popleft()
+            reading, _ = self._readings.popitem(last=False)
+            self._by_filter[reading.filter].remove(reading)
+            if not self._by_filter[reading.filter]:
+                del self._by_filter[reading.filter]
             return None
         if self._next is None:
             self._go_on_soon()

@@ -10,6 +10,8 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
 
 from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
@@ -29,7 +31,7 @@ from kafkaio.appender import Appender
 
 log = logging.getLogger(__name__)
 
-_UNDER_WAY = 1_000  # copies of one SUBSCRIBE that Kafka has not confirmed yet
+_UNDER_WAY = 1_000  # copies for one connection that Kafka has not confirmed yet
 _PORTION = 100  # copies in one turn of the loop
 
 
@@ -44,10 +46,14 @@ class Keeping:
         self.appender = appender
         self.local = local
         self.counters = counters
+        self._work: dict[Connection, _Work] = {}
 
     def keep(self, connection: Connection, readings: Sequence[Reading], done: Callable[[], None]) -> None:
         """Append the copies at QoS 1 and 2 of some filters; call back when Kafka has all, or the connection is over."""
-        _Work(self, connection, readings, done).go_on()
+        work = self._work.get(connection)
+        if work is None:
+            work = self._work[connection] = _Work(self, connection, partial(self._work.pop, connection))
+        work.add(_Request(deque(readings), done))
 
     def append(
         self, connection: Connection, reading: Reading, retained: Retained,
@@ -85,73 +91,92 @@ class Keeping:
         return True
 
 
-class _Work:
+@dataclass(slots=True)
+class _Request:
     """The copies of one SUBSCRIBE."""
 
-    def __init__(
-        self, keeping: Keeping, connection: Connection, readings: Sequence[Reading], done: Callable[[], None]
-    ) -> None:
+    readings: deque[Reading]
+    done: Callable[[], None]
+    pending: int = 1
+    """Copies in flight, plus one until the last is appended."""
+
+
+class _Work:
+    """One connection's requests. They are appended in order; none waits for the previous one to be durable."""
+
+    def __init__(self, keeping: Keeping, connection: Connection, on_idle: Callable[[], object]) -> None:
         self._keeping = keeping
         self._connection = connection
-        self._readings = deque(readings)
-        self._done = done
+        self._on_idle = on_idle
         self._loop = asyncio.get_running_loop()
+        self._requests: deque[_Request] = deque()
         self._next: Retained | None = None
         self._under_way = 0
-        self._is_held = False
-        self._is_over = False
+        self._is_appending = self._is_held = False
 
-    def go_on(self) -> None:
-        """Append some more."""
-        if self._connection.core.state is not State.CONNECTED:
-            self._readings.clear()
+    def add(self, request: _Request) -> None:
+        self._requests.append(request)
+        if not self._is_appending:
+            self._is_appending = True
+            self._go_on()
+
+    def _go_on(self) -> None:
         for _ in range(_PORTION):
-            if not self._readings:
-                self._end()
+            if not self._requests:
+                self._is_appending = False
                 return
+            if not self._requests[0].readings or self._connection.core.state is not State.CONNECTED:
+                self._next = None
+                self._count_down(self._requests.popleft())
+                continue
             if self._under_way >= _UNDER_WAY:
                 self._is_held = True
                 return
             try:
-                if not self._append_next():
+                if not self._append_next(self._requests[0]):
                     break
             except BufferError:
-                self._keeping.appender.when_room(self.go_on)
+                self._keeping.appender.when_room(self._go_on)
                 return
-        self._loop.call_soon(self.go_on)
+        self._loop.call_soon(self._go_on)
 
-    def _append_next(self) -> bool:
-        reading = self._readings[0]
+    def _append_next(self, request: _Request) -> bool:
+        reading = request.readings[0]
         if self._next is None:
             try:
                 self._next = next(reading.found)
             except StopIteration:
-                self._readings.popleft()
+                request.readings.popleft()
                 return True
             if self._next is None:
                 return False
-        if self._keeping.append(self._connection, reading, self._next, self._durable):
+        if self._keeping.append(self._connection, reading, self._next, partial(self._durable, request)):
             self._under_way += 1
+            request.pending += 1
         self._next = None
         return True
 
-    def _durable(self, error: KafkaError | None, _: Message | None) -> None:
+    def _durable(self, request: _Request, error: KafkaError | None, _: Message | None) -> None:
         if error is not None:
+            client_id = self._connection.client_id
             log.warning(
-                "a retained message was not kept for %r: %s", self._connection.client_id[:80], error,
-                extra={"client": self._connection.client_id},
-            )  # fmt: skip
+                "a retained message was not kept for %r: %s",
+                client_id[:80],
+                error,
+                extra={"client": client_id},
+            )
         self._under_way -= 1
+        self._count_down(request)
         if self._is_held and self._under_way <= _UNDER_WAY // 2:
             self._is_held = False
-            self.go_on()
-        elif not self._readings:
-            self._end()
+            self._go_on()
 
-    def _end(self) -> None:
-        if not self._under_way and not self._is_over:
-            self._is_over = True
-            self._done()
+    def _count_down(self, request: _Request) -> None:
+        request.pending -= 1
+        if not self._requests and not self._under_way:
+            self._on_idle()
+        if not request.pending:
+            request.done()
 
 
 def _has_expired(retained: Retained) -> bool:

@@ -46,7 +46,7 @@ _ONLY_IF_NEW, _NEVER = 1, 2
 
 @dataclass(slots=True, eq=False)
 class Turn:
-    """One SUBSCRIBE between its arrival and its SUBACK."""
+    """A SUBSCRIBE or UNSUBSCRIBE, or a part of a large one, that is not acknowledged yet."""
 
     connection: Connection
     """Whose."""
@@ -56,8 +56,8 @@ class Turn:
     """Sends the SUBACK; there once all records are durable."""
     has_passed: bool = False
     """Whether the barrier has let it through."""
-    is_begun: bool = False
-    """Whether its retained messages are being read."""
+    readings: list[Reading] | None = None
+    """What follows the SUBACK; set once the copies for a persistent session are durable."""
 
     @property
     def is_ready(self) -> bool:
@@ -102,6 +102,7 @@ class Retention:
         self._counters = counters
         self._newcomers: Newcomers[Connection] = Newcomers()
         self._turns: dict[Connection, deque[Turn]] = {}
+        self._unread: dict[Connection, deque[Turn]] = {}
         self._copies: dict[Connection, Copies] = {}
 
     def stop(self) -> None:
@@ -115,6 +116,7 @@ class Retention:
         """A SUBSCRIBE came; its retained messages are read after those of the connection's earlier ones."""
         turn = Turn(connection)
         self._turns.setdefault(connection, deque()).append(turn)
+        self._unread.setdefault(connection, deque()).append(turn)
         return turn
 
     def wish(self, turn: Turn, position: int, wanted: packets.Subscription, *, is_new: bool) -> Wish | None:
@@ -161,7 +163,8 @@ class Retention:
             copies.drop(filter)
 
     def left(self, connection: Connection) -> None:
-        """A connection is over, and its subscriptions were ended here."""
+        """A connection is closed: its pending packets are never acknowledged."""
+        self._unread.pop(connection, None)
         self._turns.pop(connection, None)
         if (copies := self._copies.pop(connection, None)) is not None:
             copies.drop()
@@ -197,38 +200,29 @@ class Retention:
             self._go_on(turn.connection)
 
     def _go_on(self, connection: Connection) -> None:
-        """SUBSCRIBEs of one connection are answered in their order."""
-        turns = self._turns.get(connection)
-        while turns and turns[0].is_ready and not turns[0].is_begun:
-            self._read(turns[0])
-        if turns is not None and not turns:
-            self._turns.pop(connection, None)
+        """Read for each ready turn, in order, without waiting until the previous one's copies are durable."""
+        while (unread := self._unread.get(connection)) and unread[0].is_ready:
+            self._read(_pop_first(self._unread, connection))
 
     def _read(self, turn: Turn) -> None:
-        turn.is_begun = True
         for wish in turn.wishes:
             if wish.newcomer is not None:
                 wish.newcomer.read_at = self.view.sequence
         readings = self._readings(turn)
         if turn.connection.is_kept and turn.wishes:
-            self._keeping.keep(turn.connection, self._readings(turn), partial(self._kept, turn, readings))
+            self._keeping.keep(turn.connection, self._readings(turn), partial(self._answer, turn, readings))
         else:
             self._answer(turn, readings)
 
-    def _kept(self, turn: Turn, readings: list[Reading]) -> None:
-        self._answer(turn, readings)
-        self._go_on(turn.connection)
-
     def _answer(self, turn: Turn, readings: list[Reading]) -> None:
-        connection = turn.connection
-        turns = self._turns.get(connection)
-        if turns and turns[0] is turn:
-            turns.popleft()
-        if turn.acknowledge is not None:
-            turn.acknowledge()
-        if connection.core.state is State.CONNECTED:
-            for reading in readings:
-                self._send(connection, reading)
+        """Acknowledge a connection's finished turns, in order."""
+        connection, turn.readings = turn.connection, readings
+        while (turns := self._turns.get(connection)) and (found := turns[0].readings) is not None:
+            if acknowledge := _pop_first(self._turns, connection).acknowledge:
+                acknowledge()
+            if connection.core.state is State.CONNECTED:
+                for reading in found:
+                    self._send(connection, reading)
 
     def _readings(self, turn: Turn) -> list[Reading]:
         # Each filter counts as a SUBSCRIBE of its own [MQTT-3.8.4-5].
@@ -256,6 +250,13 @@ class Retention:
             if connection.is_kept:
                 self._keeping.keep(connection, [found(iter([retained]))], _nothing)
             self._send(connection, found(iter([retained])))
+
+
+def _pop_first(queues: dict[Connection, deque[Turn]], connection: Connection) -> Turn:
+    turn = queues[connection].popleft()
+    if not queues[connection]:
+        del queues[connection]
+    return turn
 
 
 def _nothing() -> None:

@@ -7,7 +7,9 @@ from dataclasses import replace
 
 from contracts.session_event import Granted, SessionAnswer, Subscription
 
-_PART = 256 << 10  # bytes of filters in one record: far below what the Kafka topic takes, escapes included
+_PART = 256 << 10  # estimated bytes in one record; six times as many (JSON's longest escape) still fit
+_OPTIONS = 150  # bytes of a subscription's JSON without its filter and floors
+_FLOOR = 20  # bytes of an offset in JSON, at most
 
 
 def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:
@@ -16,7 +18,7 @@ def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:
         return [answer]
     portions = list(portions_of(answer.subscriptions))
     partial = [
-        replace(answer, subscriptions=portion, inbound=(), application=None, is_partial=True)
+        replace(answer, subscriptions=portion, inbound=(), sent=(), application=None, is_partial=True)
         for portion in portions[:-1]
     ]
     return [*partial, replace(answer, subscriptions=portions[-1])]
@@ -27,10 +29,11 @@ def portions_of(subscriptions: tuple[Subscription, ...]) -> Iterator[tuple[Subsc
     portion: list[Subscription] = []
     size = 0
     for subscription in subscriptions:
-        size += 100 + len(subscription.filter)  # beside the filter: the options in JSON
+        own = _OPTIONS + len(subscription.filter) + _FLOOR * len(subscription.floors)
+        size += own
         if portion and size > _PART:
             yield tuple(portion)
-            portion, size = [], 100 + len(subscription.filter)
+            portion, size = [], own
         portion.append(subscription)
     if portion:
         yield tuple(portion)

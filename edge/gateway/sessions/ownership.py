@@ -92,6 +92,9 @@ REMOVAL_DELAY_MS = 600_000
 MOST_WILL_BYTES = 16 << 20
 """Wills that one step publishes, in bytes about: what Kafka takes well within a transaction's time."""
 
+MOST_EFFECTS = 20_000
+"""A step ends no further session once it has this many effects, because CONNECTs wait for its transaction."""
+
 Process = tuple[str, str]
 """One life of a gateway: its node id, and its boot."""
 
@@ -297,6 +300,8 @@ class Ownership:
         effects: list[Effect] = [*self.removals.due(now_ms), *self._wills.due(now_ms, most, MOST_WILL_BYTES)]
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
+            if len(effects) >= MOST_EFFECTS:
+                break
             at_ms, client_id = heapq.heappop(self._expiries)
             session = self._sessions.get(client_id)
             if session is not None and session.expires_at_ms == at_ms:
@@ -330,7 +335,7 @@ class Ownership:
                 effects += self._wills.drop(client_id, pending.connection)
         room = MOST_WILL_BYTES
         for client_id in heapq.nsmallest(most, self._held.get(process, ())):
-            if room <= 0:
+            if room <= 0 or len(effects) >= MOST_EFFECTS:
                 break
             session = self._sessions[client_id]
             # Should it live after all, then it has to disconnect whom others may now let in.

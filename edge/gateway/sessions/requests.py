@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
@@ -23,6 +24,7 @@ _GATHER = (
     0.005  # seconds between appends: in a storm of connects, Kafka takes many events at the cost of one …
 )
 _LONGEST = 0.02  # … and the more there were the last time, the longer the next ones gather, up to this
+_READ_BYTES = 64 << 10  # of answers per loop iteration; the grant of a large session has megabytes
 
 log = logging.getLogger(__name__)
 
@@ -69,6 +71,7 @@ class Requests:
             self._send_waiting, _GATHER, _LONGEST
         )
         self._answered: Answered | None = None
+        self._unread: deque[Message] = deque()
         # What was said to an earlier life of this node is of no use: its connections are gone.
         self._starts = [
             from_end(kafka, topic) for topic in (topics.session_responses(node), self._disconnects)
@@ -85,6 +88,7 @@ class Requests:
         """Send what waits, and read no more."""
         self._send_waiting()
         self._reader.stop()
+        self._unread.clear()
 
     def send(self, client_id: str, event: SessionEvent, durable: Durable | None = None) -> None:
         """Append an event to its client's log; `durable` is called once Kafka has it, or with its refusal."""
@@ -99,7 +103,19 @@ class Requests:
             self._appender.enqueue(self._topic, value, client_id.encode(), headers, durable)
 
     def _take(self, batch: Batch) -> None:
-        for message in batch.records:
+        is_idle = not self._unread
+        self._unread.extend(batch.records)
+        if is_idle:
+            self._read()
+
+    def _read(self) -> None:
+        size = 0
+        while self._unread:
+            if size >= _READ_BYTES:
+                asyncio.get_running_loop().call_soon(self._read)
+                return
+            message = self._unread.popleft()
+            size += len(message.value() or b"")
             try:
                 self._dispatch(message)
             except RecordError as error:

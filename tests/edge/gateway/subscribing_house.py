@@ -10,7 +10,6 @@ from confluent_kafka import Message
 
 from contracts import subscription_record
 from contracts.session_event import SessionEvent
-from edge.gateway.application_shares.turns import Turns
 from edge.gateway.connection import Connection
 from edge.gateway.denied_filters import DeniedFilters
 from edge.gateway.exclusive.claims import ExclusiveClaims
@@ -31,6 +30,7 @@ class PlayedClient:
 
     def __init__(self, *patterns: str, is_persistent: bool = True) -> None:
         self.client_id = "c"
+        self.is_given_up = False
         self.seat = SimpleNamespace(
             id="seat", client_id="c", client_type="DEVICE", is_persistent=is_persistent
         )
@@ -51,8 +51,9 @@ class PlayedClient:
 class PlayedRetention:
     """Nothing is retained."""
 
-    def begin(self, _connection: Connection) -> None:
+    def begin(self, connection: Connection) -> SimpleNamespace:
         """A SUBSCRIBE came."""
+        return SimpleNamespace(connection=connection)
 
     def wish(self, *_: object, is_new: bool) -> None:
         """One of its filters."""
@@ -110,7 +111,7 @@ class House:
 
         parts: dict[str, Any] = {
             "appender": self.log,
-            "shares": SimpleNamespace(turns=Turns(found)),
+            "shares": SimpleNamespace(entities=SimpleNamespace(refused=found)),
             "retention": PlayedRetention(),
         }
         self.subscribing = Subscribing(

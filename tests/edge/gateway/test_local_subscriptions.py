@@ -35,10 +35,10 @@ def test_dropping_a_subscriber_leaves_the_others() -> None:
     for client, filter in (("c1", "a"), ("c1", "b"), ("c2", "a")):
         local.add(client, filter, Q0)
     assert sorted(local.filters("c1")) == ["a", "b"]
-    assert sorted(local.drop("c1")) == [("a", False), ("b", True)]
+    assert [local.remove("c1", filter) for filter in "ab"] == [False, True]
     assert not local.holds("c1", "a")
     assert local.holds("c2", "a")
-    assert list(local.drop("c1")) == []
+    assert "c1" not in local._filters
 
 
 LEVELS = st.sampled_from(["a", "b", "$x", ""])

@@ -13,8 +13,6 @@ from contracts.session_event import SessionEvent, Subscription
 from edge.gateway.connection import Connection
 from edge.gateway.exclusive.claims import CLAIMED, HELD, ExclusiveClaims
 from edge.gateway.exclusive.exclusive import Exclusive, together, unwrapped
-from edge.mqtt.events import SubscribeReceived
-from edge.mqtt.packets import Subscribe
 from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
@@ -131,13 +129,7 @@ async def test_switched_off_nothing_is_claimed() -> None:
 
 
 def test_what_was_won_goes_on_under_its_plain_filter() -> None:
-    wanted = (Wanted(FILTER, 2), Wanted("a", 1), Wanted("$exclusive/b", 0))
-    event = unwrapped(SubscribeReceived(Subscribe(7, wanted)), {"$exclusive/b": 0x97})
-    assert [(one.filter, one.qos) for one in event.packet.subscriptions] == [
-        ("a", 2), ("a", 1), ("$exclusive/b", 0),
-    ]  # fmt: skip
-    plain = SubscribeReceived(Subscribe(7, (Wanted("a"),)))
-    assert unwrapped(plain, {}) is plain
+    assert unwrapped(Wanted(FILTER, 2)) == unwrapped(Wanted("a", 2)) == Wanted("a", 2)
 
 
 def test_the_two_end_together() -> None:

@@ -237,9 +237,9 @@ async def test_a_lasting_session_has_its_copies_in_the_log_before_the_suback(set
     later, _ = setting.subscribe("t")
     setting.durable(later, "later")
     setting.barrier.open()
-    assert [value for _, value, _ in setting.appender.appended] == [b"5"]
+    assert [value for _, value, _ in setting.appender.appended] == [b"5", b"5"]
     assert setting.acknowledged == []
-    setting.appender.acknowledge()
+    setting.appender.durable.pop(0)(None, None)
     assert setting.acknowledged == ["it"]
     setting.appender.acknowledge()
     assert setting.acknowledged == ["it", "later"]

@@ -641,3 +641,18 @@ def test_a_tombstone_ends_a_will() -> None:
     ownership, _ = run(willing("a"))
     ownership.restore(*decode_key(b"id\0\0will:a"), None)
     assert said(ownership.lose(GW1, 0)) == ["disconnect a@gw1"]
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["expired", "lost"])
+def test_large_sessions_end_in_separate_steps(monkeypatch, is_lost):
+    monkeypatch.setattr("edge.gateway.sessions.ownership.MOST_EFFECTS", 10)
+    ownership = Ownership()
+    for name in "ab":
+        ownership.apply(name, connect(name, expiry=0 if is_lost else 1), 0)
+        ownership.apply(name, Subscribed("gw1", name, tuple(map(Subscription, "0123456789"))), 0)
+        if not is_lost:
+            ownership.apply(name, ended(name), 0)
+    for left in (1, 0):
+        effects = ownership.lose(("gw1", "gw1-boot"), 0) if is_lost else ownership.expire(2_000)
+        assert sum(isinstance(effect, Unsubscribe) for effect in effects) == 10
+        assert len(ownership) == left

@@ -1,0 +1,229 @@
+"""Applies SUBSCRIBE and UNSUBSCRIBE, and acknowledges them in the order received.
+
+A filter is delivered locally as soon as it is applied, and acknowledged only once Kafka has its record: from then on
+every gateway's barrier sees it (I2). A packet that exceeds a batch is acknowledged with its last part, so the retained
+messages of earlier parts precede the SUBACK, as section 3.8.4 permits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from contracts import session_event
+from contracts.topics import is_exclusive
+from edge.gateway.connection import Connection
+from edge.gateway.denied_filters import DeniedFilters
+from edge.gateway.exclusive.exclusive import Exclusive, together, unwrapped
+from edge.gateway.retained.reading import Wish
+from edge.gateway.retained.retention import Turn
+from edge.gateway.subscriptions.registry import Registry, is_application_share
+from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
+from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
+from edge.mqtt import packets
+from edge.mqtt.reason_codes import FAILURE, ReasonCode
+from edge.mqtt.states import State
+from kafkaio import KafkaError, Message
+
+Answer = Callable[[list[int]], None]
+"""Receives a packet's reason codes."""
+
+
+@dataclass(slots=True)
+class _Request:
+    """One packet."""
+
+    filters: Sequence[str]
+    reasons: list[int]
+    answer: Answer
+    subscriptions: Sequence[packets.Subscription] = ()
+    identifier: int | None = None
+    by_administrator: bool = False
+
+
+@dataclass(slots=True)
+class _Part:
+    """The filters of a packet that are applied together."""
+
+    request: _Request
+    span: slice
+
+    def accepted(self) -> list[tuple[int, str]]:
+        """Position in the packet and filter, for those that are not rejected."""
+        reasons, numbered = self.request.reasons, enumerate(self.request.filters[self.span], self.span.start)
+        return [(position, filter) for position, filter in numbered if reasons[position] < FAILURE]
+
+    def reject(self, reasons: Mapping[str, int]) -> None:
+        for position, filter in self.accepted() if reasons else ():
+            if filter in reasons:
+                self.request.reasons[position] = reasons[filter]
+
+    def fail(self) -> None:
+        self.reject(dict.fromkeys(self.request.filters[self.span], ReasonCode.UNSPECIFIED_ERROR))
+
+
+class PacketHandler:
+    """Handles the packets of all connections, through their work queues."""
+
+    def __init__(
+        self,
+        queues: WorkQueues,
+        registry: Registry,
+        writer: SubscriptionWriter,
+        exclusive: Exclusive,
+        denied: DeniedFilters,
+    ) -> None:
+        self._queues = queues
+        self._registry = registry
+        self._retention = registry.retention
+        self._writer = writer
+        self._exclusive = exclusive
+        self._denied = denied
+
+    def subscribe(
+        self, connection: Connection, packet: packets.Subscribe, answer: Answer, *, by_administrator: bool
+    ) -> None:
+        """Queue a SUBSCRIBE. Access rules and denied filters do not apply to an administrator."""
+        wanted = packet.subscriptions
+        filters = [one.filter for one in wanted]
+        identifier = next(iter(packet.properties.subscription_identifiers), None)
+        request = _Request(filters, [one.qos for one in wanted], answer, wanted, identifier, by_administrator)
+        for span in slices(filters):
+            self._queues.put(connection, self._subscribe, _Part(request, span), filters[span])
+
+    def unsubscribe(self, connection: Connection, filters: Sequence[str], answer: Answer) -> None:
+        """Queue an UNSUBSCRIBE."""
+        request = _Request(filters, [ReasonCode.SUCCESS] * len(filters), answer)
+        for span in slices(filters):
+            self._queues.put(connection, self._unsubscribe, _Part(request, span), filters[span])
+
+    def revoke(self, connection: Connection, filters: Iterable[str], writes: PendingWrites) -> None:
+        """End at most a batch of subscriptions at once, without notifying the client."""
+        removed = [one for filter in filters for one in self._remove(connection, filter)]
+        for filter in removed:
+            self._writer.delete(connection.client_id, filter, writes.expect())
+        self._writer.report_removed(connection, removed, writes.expect)
+
+    def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
+        for part in parts:
+            if not part.request.by_administrator:
+                asked = part.request.filters[part.span]
+                part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
+        filters = [filter for part in parts for _, filter in part.accepted()]
+        groups = [filter for filter in filters if is_application_share(connection, filter)]
+        claims = [filter for filter in filters if is_exclusive(filter)]
+
+        async def look_up_first() -> None:
+            rejected = {
+                **await self._registry.shares.entities.refused(groups),
+                **await self._exclusive.refused(connection, self._registry.local.view(connection), claims),
+            }
+            for part in parts:
+                part.reject(rejected)
+            self._add_all(connection, parts, done)
+
+        if (groups or claims) and not connection.is_given_up:
+            return look_up_first()
+        self._add_all(connection, parts, done)
+        return None
+
+    def _add_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+        def reported(error: KafkaError | None, _: Message) -> None:
+            if error is not None:
+                for part in parts:
+                    part.fail()
+
+        turns, writes = self._begin(connection, parts, done)
+        floors = self._registry.marks.floors()
+        added = []
+        for part, turn in turns:
+            for position, _ in part.accepted():
+                added.append(self._add(turn, part.request, position, floors, writes))
+            self._retention.asked(turn)
+        self._writer.report_added(connection, added, partial(writes.expect, reported))
+        writes.done()
+
+    def _add(
+        self, turn: Turn, request: _Request, position: int, floors: tuple[int, ...], writes: PendingWrites
+    ) -> session_event.Subscription:
+        connection, wanted = turn.connection, unwrapped(request.subscriptions[position])
+        held = self._registry.get(connection, wanted.filter)
+        subscription = session_event.Subscription(
+            wanted.filter,
+            wanted.qos,
+            wanted.no_local,
+            wanted.retain_as_published,
+            wanted.retain_handling,
+            request.identifier,
+            floors if held is None else held.floors,  # [MQTT-3.8.4-3]: a replaced subscription misses nothing
+            request.by_administrator,
+        )
+        wish = None
+        if connection.core.state is not State.CLOSED:
+            wish = self._retention.wish(turn, position, wanted, is_new=held is None)
+        self._registry.add(connection, subscription)
+        durable = writes.expect(partial(self._written, request, position, wish))
+        self._writer.put(connection, subscription, durable)
+        return subscription
+
+    def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
+        turns, writes = self._begin(connection, parts, done)
+        removed = []
+        for part, turn in turns:
+            for position, filter in part.accepted():
+                ended = self._remove(connection, filter)
+                if not ended:
+                    part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
+                for one in ended:
+                    durable = writes.expect(partial(self._written, part.request, position, None))
+                    self._writer.delete(connection.client_id, one, durable)
+                removed += ended
+            self._retention.asked(turn)
+        self._writer.report_removed(connection, removed, writes.expect)
+        writes.done()
+
+    def _remove(self, connection: Connection, filter: str) -> list[str]:
+        """Remove a filter and its exclusive claim from memory; returns those that were held."""
+        held = self._registry.local.view(connection)
+        ended = [one for one in together(filter, held) if one in held] if filter in held else []
+        for one in ended:
+            self._registry.remove(connection, one)
+        return ended
+
+    def _begin(
+        self, connection: Connection, parts: list[_Part], done: Done
+    ) -> tuple[list[tuple[_Part, Turn]], PendingWrites]:
+        """Reserve each part's place in the order of acknowledgements, which `Retention` keeps."""
+        if connection.is_given_up:  # the session may already belong to another gateway (I7)
+            for part in parts:
+                part.fail()
+        turns = [(part, self._retention.begin(connection)) for part in parts]
+
+        def acknowledge(part: _Part) -> None:
+            if part.span.stop == len(part.request.filters):
+                part.request.answer(part.request.reasons)
+            if part is parts[-1]:
+                done()
+
+        def written() -> None:
+            for part, turn in turns:
+                self._retention.durable(turn, part.request.reasons, partial(acknowledge, part))
+
+        return turns, PendingWrites(written)
+
+    def _written(
+        self, request: _Request, position: int, wish: Wish | None, error: KafkaError | None, message: Message
+    ) -> None:
+        if error is not None:
+            request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
+        elif wish is not None:
+            self._retention.placed(wish, message)
+
+
+def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:
+    """The filters that a client's rules do not allow, with the reason code for SUBACK."""
+    permissions = connection.permissions
+    if permissions is None:
+        return {}
+    return {filter: ReasonCode.NOT_AUTHORIZED for filter in filters if permissions.subscribe(filter) is None}

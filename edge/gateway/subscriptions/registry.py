@@ -1,0 +1,57 @@
+"""Adds and removes a subscription in all the gateway's in-memory structures. It writes nothing to Kafka."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from contracts import session_event
+from contracts.shared_record import is_group
+from contracts.subscription_record import APPLICATION_KIND
+from edge.gateway.application_shares.shares import ApplicationShares
+from edge.gateway.connection import Connection
+from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
+from edge.gateway.retained.retention import Retention
+from edge.gateway.source_marks import SourceMarks
+from edge.gateway.subscriptions.writer import PendingWrites, kind_of
+
+
+def is_application_share(connection: Connection, filter: str) -> bool:
+    """Whether this is a shared subscription of a persistent APPLICATION."""
+    return is_group(filter) and kind_of(connection) == APPLICATION_KIND
+
+
+@dataclass(frozen=True)
+class Registry:
+    """The structures that must agree on which connection holds which filter."""
+
+    local: LocalSubscriptions[Connection]
+    marks: SourceMarks
+    shares: ApplicationShares
+    retention: Retention
+
+    def get(self, connection: Connection, filter: str) -> Subscription | None:
+        """A connection's subscription to exactly this filter."""
+        return self.local.holders(filter).get(connection)
+
+    def add(self, connection: Connection, wanted: session_event.Subscription) -> None:
+        """Start delivering a filter, or replace its options."""
+        options = Subscription(
+            wanted.qos,
+            wanted.no_local,
+            wanted.retain_as_published,
+            wanted.subscription_id,
+            wanted.floors,
+            wanted.by_administrator,
+        )
+        if self.local.add(connection, wanted.filter, options):
+            self.marks.hold(wanted.filter)
+        if is_application_share(connection, wanted.filter):
+            self.shares.join(connection.client_id, wanted.filter, wanted.qos)
+
+    def remove(self, connection: Connection, filter: str, writes: PendingWrites | None = None) -> None:
+        """Stop delivering a held filter [MQTT-3.10.4-2]. `writes` also waits for a share dispatcher's last write."""
+        if self.local.remove(connection, filter):
+            self.marks.forget(filter)
+        self.retention.ended(connection, filter)
+        if is_application_share(connection, filter):
+            self.shares.leave(connection.client_id, filter, writes.add() if writes else lambda: None)
