@@ -19,8 +19,9 @@ class ClientType(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What a client may publish and subscribe to, as patterns. `identity.rules` checks and applies them.
+    """What a client may publish and subscribe to, checked and applied by `identity.rules`.
 
+    A rule is an RE2 pattern or a marked MQTT filter (`identity.filter_rules`).
     In both lists: None (nothing said) allows everything, and an empty list nothing.
     """
 

@@ -2,32 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from dataclasses import replace
 from datetime import UTC, datetime
+from math import inf
+from typing import TYPE_CHECKING
 
+from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject
-from identity.csv_rows import Row, read_rows, yes_or_no
+from identity.csv_rows import Row, at_line, one_of, read_rows, yes_or_no
 from identity.errors import InvalidError
+from identity.import_report import ImportReport
+
+if TYPE_CHECKING:
+    from identity.blocked import BlockedClients
 
 _COLUMNS = ("by", "value", "pattern", "reason", "expires_at")
 
 
-def read_blocks(lines: Iterable[str]) -> list[Block]:
-    """Read entries, each checked.
-
-    Args:
-        lines: Of the file, with their ends.
+def import_blocks(repository: BlockedClients, text: str, *, dry_run: bool = False) -> ImportReport:
+    """Store all rows of a decoded CSV file, or none. A row without an expiry blocks permanently.
 
     Raises:
-        InvalidError: Something cannot be; the message says in which line.
+        InvalidError: A line is invalid; the message has its number.
     """
+    report, now_ms = ImportReport(), epoch_ms()
+    known = {(block.subject, block.value, block.is_pattern): block for block in repository.list()}
     blocks = []
-    for number, row in read_rows(lines, _COLUMNS, "value"):
-        try:
-            blocks.append(_block(row).checked())
-        except InvalidError as error:
-            raise InvalidError(f"line {number}: {error}") from None
-    return blocks
+    for number, row in read_rows(text, _COLUMNS, "value", report.warnings):
+        with at_line(number):
+            block = _block(row).checked()
+        key = (block.subject, block.value, block.is_pattern)
+        if before := known.get(key):
+            report.replaced += 1
+            block = replace(block, reason=row.get("reason", before.reason))
+            if max(_end_ms(block), now_ms) < _end_ms(before):
+                report.widened.append(f"line {number}: the block of {block.value!r} ends earlier")
+        else:
+            report.added += 1
+        if block.is_over(now_ms):
+            report.warnings.append(f"line {number}: the block of {block.value!r} has already expired")
+        known[key] = block
+        blocks.append(block)
+    if not dry_run:
+        repository.put(blocks)
+    return report
+
+
+def _end_ms(block: Block) -> float:
+    return inf if block.expires_at_ms is None else block.expires_at_ms
 
 
 def parse_time(text: str) -> int:
@@ -37,17 +59,14 @@ def parse_time(text: str) -> int:
         InvalidError: It is none.
     """
     try:
-        time = datetime.fromisoformat(text)
+        time = datetime.fromisoformat(text.upper())
     except ValueError:
         raise InvalidError(f"{text!r} is no time: write it as in 2030-12-31T18:00:00Z") from None
     return int((time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() * 1000)
 
 
 def _block(row: Row) -> Block:
-    try:
-        subject = Subject(row.get("by", "") or Subject.CLIENT_ID)
-    except ValueError:
-        raise InvalidError(f"by: write one of {', '.join(Subject)}") from None
+    subject = one_of(Subject, row.get("by") or Subject.CLIENT_ID, "by")
     expires_at = row.get("expires_at", "").strip()
     return Block(
         subject,

@@ -1,6 +1,6 @@
 """Credentials as the database keeps them, one class for each kind, and what providers ask of the database.
 
-Only secrets that are made unreadable stand here: Argon2 hashes and salted SCRAM keys. None is shown by `repr`.
+Only secrets that are made unreadable stand here: password hashes and salted SCRAM keys. None is shown by `repr`.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class BasicCredentials(Described):
     client_id: str | None = None
     username: str | None = None
     password_hash: str | None = field(default=None, repr=False)
-    """Argon2, in its usual form (`$argon2id$…`). None: no password is asked for, and any is taken."""
+    """Argon2, or an imported Mosquitto hash. None: any password is accepted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,105 +1,168 @@
-"""Credentials in CSV, with the columns that users of TBMQ know; the only place where a password stands readable.
-
-The first line names the columns, in any order: `Name`, `Kind`, `Client type`, `Client ID`, `Username`, `Password`,
-`Common name`, `Common name is pattern`, `Pub auth rule patterns`, `Sub auth rule patterns`, `Description`. Patterns are
-separated by `;`. A column of patterns that is missing allows everything, an empty cell in it nothing.
-"""
+"""Imports credentials from CSV, with TBMQ's columns. A column that the file lacks keeps the stored value."""
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
+import re
+from collections.abc import Iterable
+from dataclasses import replace
 
-from identity.answers import ClientType, Rules
+from identity.answers import NO_RULES, ClientType, Rules
 from identity.credentials import (
     BasicCredentials,
     Credentials,
     Kind,
     ScramCredentials,
+    ScramVerifier,
     X509Credentials,
     check_credentials,
 )
-from identity.csv_rows import Row, read_rows, yes_or_no
+from identity.credentials_import import CredentialsImport, with_password
+from identity.credentials_row import decode_verifiers
+from identity.csv_rows import Row, at_line, one_of, read_rows, yes_or_no
 from identity.errors import InvalidError
-from identity.passwords import hash_password, scram_verifiers
+from identity.filter_rules import FILTER
+from identity.import_report import ImportReport
+from identity.passwords import SCRAM_MECHANISMS, check_hash
+from identity.spreadsheet_cells import unescape_cell
+from identity.stored_credentials import StoredCredentials
 
-_COLUMNS = {
-    "name", "kind", "client_type", "client_id", "username", "password", "common_name", "common_name_is_pattern",
-    "pub_auth_rule_patterns", "sub_auth_rule_patterns", "description",
-}  # fmt: skip
-_E = TypeVar("_E", Kind, ClientType)
+UNRESTRICTED = "*"
+"""A patterns cell that allows everything. It is invalid RE2, so it cannot be a pattern."""
+
+_COLUMNS = (
+    "name",
+    "kind",
+    "client_type",
+    "client_id",
+    "username",
+    "password",
+    "password_hash",
+    "common_name",
+    "common_name_is_pattern",
+    "publish_filters",
+    "subscribe_filters",
+    "pub_auth_rule_patterns",
+    "sub_auth_rule_patterns",
+    "description",
+)
+_UNUSED_COLUMNS = {
+    Kind.BASIC: ("common_name",),
+    Kind.X509: ("client_id", "username", "password", "password_hash"),
+    Kind.SCRAM: ("client_id", "common_name"),
+}
+_MOSQUITTO_ENTRY = re.compile(r"[^:\n]+:\$(?:6|7|argon2id)\$")
+
+
+def import_credentials(
+    repository: StoredCredentials, text: str, *, allow_no_password: bool = False, dry_run: bool = False
+) -> ImportReport:
+    """Store all rows of a decoded CSV file, or none. Blocking: each password takes about 25 ms of CPU.
+
+    Raises:
+        InvalidError: A line is invalid. The message has its number and no password.
+        AlreadyThereError: A row conflicts with other credentials or a concurrent change.
+    """
+    if _MOSQUITTO_ENTRY.match(text):
+        raise InvalidError("this is a Mosquitto password file: use `sluicemq credentials import-mosquitto`")
+    batch = CredentialsImport(repository, allow_no_password=allow_no_password)
+    for number, row in read_rows(text, _COLUMNS, "name", batch.report.warnings):
+        with at_line(number):
+            credentials = _merge(row, batch.stored.get(unescape_cell(row["name"])))
+            batch.add(number, credentials, row.get("password", ""))
+        batch.report.warnings += (
+            f"line {number}: {credentials.kind} credentials ignore the {column.replace('_', ' ')}"
+            for column in _UNUSED_COLUMNS[credentials.kind]
+            if row.get(column)
+        )
+    return batch.finish(dry_run=dry_run)
 
 
 def read_credentials(lines: Iterable[str]) -> list[Credentials]:
-    """Read credentials, with their passwords made unreadable. Blocking: 25 ms of a processor for each password.
-
-    Args:
-        lines: Of the file, with their ends.
+    """Parse the lines of a CSV file without a database, so missing columns get their defaults. Blocking.
 
     Raises:
-        InvalidError: Something cannot be; the message says in which line, and holds no password.
+        InvalidError: A line is invalid.
     """
-    rows = list(_rows(lines))
-    with ThreadPoolExecutor(os.cpu_count()) as pool:  # Argon2 lets other threads go on meanwhile
-        return list(pool.map(_at_line, rows))
+    text = "\n".join(line.rstrip("\r\n") for line in lines)
+    parsed = []
+    for number, row in read_rows(text, _COLUMNS, "name", []):
+        with at_line(number):
+            parsed.append(with_password(_merge(row, None), row.get("password", "")))
+            check_credentials(parsed[-1])
+    return parsed
 
 
-def _rows(lines: Iterable[str]) -> Iterator[tuple[int, Row]]:
-    seen: dict[str, int] = {}
-    for number, row in read_rows(lines, _COLUMNS, "name"):
-        if row["name"] in seen:
-            raise InvalidError(f"line {number}: the name stands in line {seen[row['name']]} already")
-        seen[row["name"]] = number
-        yield number, row
-
-
-def _at_line(numbered: tuple[int, Row]) -> Credentials:
-    number, row = numbered
-    try:
-        credentials = _credentials(row)
-        check_credentials(credentials)
-    except InvalidError as error:
-        raise InvalidError(f"line {number}: {error}") from None
-    return credentials
-
-
-def _credentials(row: Row) -> Credentials:
-    kind = _one_of(Kind, row.get("kind", "") or Kind.BASIC, "kind")
-    client_type = _one_of(
-        ClientType, (row.get("client_type", "") or ClientType.DEVICE).upper(), "client type"
+def _merge(row: Row, stored: Credentials | None) -> Credentials:
+    client_type = row.get("client_type") or (stored.client_type if stored else ClientType.DEVICE)
+    rules = stored.rules if stored else NO_RULES
+    return replace(
+        _authentication(row, stored),
+        client_type=one_of(ClientType, client_type, "client type"),
+        rules=Rules(
+            _rules(row.get("pub_auth_rule_patterns"), row.get("publish_filters"), rules.publish),
+            _rules(row.get("sub_auth_rule_patterns"), row.get("subscribe_filters"), rules.subscribe),
+        ),
     )
-    rules = Rules(_patterns(row.get("pub_auth_rule_patterns")), _patterns(row.get("sub_auth_rule_patterns")))
-    name, password = row["name"], row.get("password", "")
-    match kind:
+
+
+def _authentication(row: Row, stored: Credentials | None) -> Credentials:
+    """The fields that depend on the kind. `stored` may be of another kind and lack some of them."""
+
+    def value(column: str) -> str:
+        return unescape_cell(row[column]) if column in row else getattr(stored, column, None) or ""
+
+    name, password_hash = value("name"), row.get("password_hash")
+    if password_hash and row.get("password"):
+        raise InvalidError("the row has both a password and a password hash: empty one of them")
+    match one_of(Kind, row.get("kind") or (stored.kind if stored else Kind.BASIC), "kind"):
         case Kind.BASIC:
+            if password_hash:
+                check_hash(password_hash)
             return BasicCredentials(
-                name=name, client_type=client_type, rules=rules,
-                client_id=row.get("client_id") or None, username=row.get("username") or None,
-                password_hash=hash_password(password.encode()) if password else None,
-            )  # fmt: skip
+                name=name,
+                client_id=value("client_id") or None,
+                username=value("username") or None,
+                password_hash=password_hash or getattr(stored, "password_hash", None),
+            )
         case Kind.X509:
-            is_pattern = yes_or_no(row.get("common_name_is_pattern", ""), "common name is pattern")
-            return X509Credentials(
-                name=name, client_type=client_type, rules=rules,
-                common_name=row.get("common_name", ""), is_pattern=is_pattern,
-            )  # fmt: skip
+            is_pattern = isinstance(stored, X509Credentials) and stored.is_pattern
+            if "common_name_is_pattern" in row:
+                is_pattern = yes_or_no(row["common_name_is_pattern"], "common name is pattern")
+            return X509Credentials(name=name, common_name=value("common_name"), is_pattern=is_pattern)
         case Kind.SCRAM:
-            return ScramCredentials(
-                name=name, client_type=client_type, rules=rules,
-                username=row.get("username", ""), verifiers=scram_verifiers(password),
-            )  # fmt: skip
+            verifiers = _verifiers(password_hash) if password_hash else getattr(stored, "verifiers", {})
+            return ScramCredentials(name=name, username=value("username"), verifiers=verifiers)
 
 
-def _one_of(kind: type[_E], text: str, what: str) -> _E:
+def _verifiers(cell: str) -> dict[str, ScramVerifier]:
+    invalid = InvalidError("the password hash is not a SCRAM verifier: export it again, or give a password")
     try:
-        return kind(text)
-    except ValueError:
-        raise InvalidError(f"the {what} is none that there is: write one of {', '.join(kind)}") from None
+        verifiers = decode_verifiers(cell)
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        raise invalid from None
+    for mechanism, verifier in verifiers.items():
+        if (
+            mechanism not in SCRAM_MECHANISMS
+            or type(verifier.iterations) is not int
+            or verifier.iterations < 1
+        ):
+            raise invalid
+    return verifiers
 
 
-def _patterns(cell: str | None) -> tuple[str, ...] | None:
-    if cell is None:
+def _rules(
+    patterns: str | None, filters: str | None, stored: tuple[str, ...] | None
+) -> tuple[str, ...] | None:
+    if patterns is None and filters is None:
+        return stored
+    if patterns == UNRESTRICTED:
+        if filters:
+            raise InvalidError(
+                f"{UNRESTRICTED} allows everything, so the filters have no effect: empty one cell"
+            )
         return None
-    return tuple(pattern for pattern in (piece.strip() for piece in cell.split(";")) if pattern)
+    return (*_items(patterns), *(FILTER + filter for filter in _items(filters)))
+
+
+def _items(cell: str | None) -> list[str]:
+    return [unescape_cell(item.strip()) for item in (cell or "").split(";") if item.strip()]

@@ -36,6 +36,17 @@ def scram_key(username: str) -> str:
     return key_of(Kind.SCRAM, username)
 
 
+def lookup_key(credentials: Credentials) -> str:
+    """The unique key of the client that credentials are for."""
+    match credentials:
+        case BasicCredentials():
+            return basic_key(credentials.client_id, credentials.username)
+        case X509Credentials():
+            return key_of(Kind.X509, credentials.common_name, credentials.is_pattern)
+        case ScramCredentials():
+            return scram_key(credentials.username)
+
+
 def read(row: CredentialsRow | Row[Any]) -> Credentials:
     """The credentials that a row holds, or a row of a query with the same columns."""
     rules = Rules(_decode_patterns(row.publish_rules), _decode_patterns(row.subscribe_rules))
@@ -54,13 +65,14 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
         case Kind.SCRAM:
             return ScramCredentials(
                 name=row.name, client_type=client_type, rules=rules, id=row.id, revision=row.revision,
-                username=row.username or "", verifiers=_decode_verifiers(row.verifiers or "{}"),
+                username=row.username or "", verifiers=decode_verifiers(row.verifiers or "{}"),
             )  # fmt: skip
 
 
 def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
     """Make a row hold credentials, whatever it held before."""
     row.name = credentials.name
+    row.kind, row.lookup_key = credentials.kind, lookup_key(credentials)
     row.client_type = credentials.client_type
     row.publish_rules = _encode_patterns(credentials.rules.publish)
     row.subscribe_rules = _encode_patterns(credentials.rules.subscribe)
@@ -69,17 +81,13 @@ def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
     row.is_pattern = False
     match credentials:
         case BasicCredentials():
-            row.kind, row.lookup_key = Kind.BASIC, basic_key(credentials.client_id, credentials.username)
             row.client_id, row.username = credentials.client_id, credentials.username
             row.password_hash = credentials.password_hash
         case X509Credentials():
-            row.kind = Kind.X509
-            row.lookup_key = key_of(Kind.X509, credentials.common_name, credentials.is_pattern)
             row.common_name, row.is_pattern = credentials.common_name, credentials.is_pattern
         case ScramCredentials():
-            row.kind, row.lookup_key = Kind.SCRAM, scram_key(credentials.username)
             row.username = credentials.username
-            row.verifiers = _encode_verifiers(credentials.verifiers)
+            row.verifiers = encode_verifiers(credentials.verifiers)
 
 
 def _encode_patterns(patterns: tuple[str, ...] | None) -> str | None:
@@ -90,7 +98,8 @@ def _decode_patterns(text: str | None) -> tuple[str, ...] | None:
     return None if text is None else tuple(json.loads(text))
 
 
-def _encode_verifiers(verifiers: Mapping[str, ScramVerifier]) -> str:
+def encode_verifiers(verifiers: Mapping[str, ScramVerifier]) -> str:
+    """SCRAM verifiers as JSON."""
     return json.dumps(
         {
             mechanism: [one.iterations, one.salt.hex(), one.stored_key.hex(), one.server_key.hex()]
@@ -99,7 +108,8 @@ def _encode_verifiers(verifiers: Mapping[str, ScramVerifier]) -> str:
     )
 
 
-def _decode_verifiers(text: str) -> dict[str, ScramVerifier]:
+def decode_verifiers(text: str) -> dict[str, ScramVerifier]:
+    """Parse the output of `encode_verifiers`."""
     return {
         mechanism: ScramVerifier(iterations, *(bytes.fromhex(value) for value in values))
         for mechanism, (iterations, *values) in json.loads(text).items()

@@ -5,6 +5,7 @@ All of it takes time on purpose, some 25 ms of a processor each: call it in a th
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
 
 from argon2 import PasswordHasher
@@ -13,6 +14,7 @@ from scramp import ScramException, ScramMechanism
 
 from identity.credentials import ScramVerifier
 from identity.errors import InvalidError
+from identity.mosquitto.hashes import MosquittoHash
 
 SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 
@@ -21,6 +23,14 @@ SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 _HASHER = PasswordHasher(time_cost=2, memory_cost=19_456, parallelism=1)
 # At each connection the client, perhaps a small device, computes as many rounds.
 SCRAM_ITERATIONS = 10_000
+
+_ARGON2ID = re.compile(
+    r"\$argon2id\$v=19\$m=([1-9][0-9]{0,9}),t=([1-9][0-9]{0,9}),p=([1-9][0-9]{0,9})"
+    r"\$[A-Za-z0-9+/]{11,}\$[A-Za-z0-9+/]{22,}"
+)
+# An imported hash sets the cost of every login attempt. These limits keep one to about a second.
+_MAX_ARGON2_COSTS = {"KiB": 131_072, "passes": 10, "lanes": 16}
+_MAX_PBKDF2_ITERATIONS = 1_000_000
 
 
 def hash_password(password: bytes) -> str:
@@ -34,8 +44,34 @@ def hash_password(password: bytes) -> str:
     return _HASHER.hash(password)
 
 
+def check_hash(password_hash: str) -> None:
+    """Validate an imported hash.
+
+    Raises:
+        InvalidError: Its format is unknown, or verifying it would be too expensive.
+    """
+    if mosquitto := MosquittoHash.parse(password_hash):
+        costs = [(mosquitto.iterations, ("iterations", _MAX_PBKDF2_ITERATIONS))]
+    elif argon2 := _ARGON2ID.fullmatch(password_hash):
+        costs = list(zip(map(int, argon2.groups()), _MAX_ARGON2_COSTS.items(), strict=True))
+    else:
+        raise InvalidError(
+            "the password hash is damaged or unsupported: use Argon2id, or Mosquitto's $6$ or $7$"
+        )
+    for cost, (unit, limit) in costs:
+        if cost > limit:
+            raise InvalidError(f"the password hash needs more than {limit:,} {unit}: rehash at a lower cost")
+
+
 def is_password(password: bytes, password_hash: str) -> bool:
     """Whether a hash was made of this password; False also for what is no hash. Blocking."""
+    if mosquitto := MosquittoHash.parse(password_hash):
+        if mosquitto.matches(password):
+            return True
+        spend_a_check(
+            password
+        )  # these hashes are fast, and a quick rejection would reveal that the user exists
+        return False
     try:
         return _HASHER.verify(password_hash, password)
     except (VerificationError, InvalidHashError):
@@ -47,7 +83,7 @@ def spend_a_check(password: bytes) -> None:
     is_password(password, _nobodys_hash())
 
 
-def scram_verifiers(password: str) -> dict[str, ScramVerifier]:
+def scram_verifiers(password: str, iterations: int = SCRAM_ITERATIONS) -> dict[str, ScramVerifier]:
     """A verifier for each mechanism, with a salt of its own. Blocking.
 
     Raises:
@@ -58,8 +94,8 @@ def scram_verifiers(password: str) -> dict[str, ScramVerifier]:
     verifiers = {}
     for mechanism in SCRAM_MECHANISMS:
         try:
-            salt, stored_key, server_key, iterations = ScramMechanism(mechanism).make_auth_info(
-                password, iteration_count=SCRAM_ITERATIONS
+            salt, stored_key, server_key, _ = ScramMechanism(mechanism).make_auth_info(
+                password, iteration_count=iterations
             )
         except ScramException:  # its text might show the password
             raise InvalidError(

@@ -5,7 +5,11 @@ Pure, and for the event loop: a check takes some microseconds, and what has been
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from enum import StrEnum
+from functools import lru_cache
 from typing import ClassVar
 
 from contracts.delayed_record import DELAYED_PREFIX, parse_delayed
@@ -13,7 +17,17 @@ from contracts.errors import TopicError
 from contracts.topics import parse_exclusive, parse_share, validate_filter
 from identity.answers import Rules
 from identity.errors import InvalidError
-from identity.patterns import check_pattern, fill, matches, placeholders_of
+from identity.filter_rules import (
+    DENY,
+    FILTER,
+    PLACEHOLDER,
+    check_filter,
+    covers,
+    fill_filter,
+    overlaps,
+    split_rule,
+)
+from identity.patterns import KEPT, check_pattern, fill, matches, placeholders_of
 from identity.wildcards import allows
 
 MAX_PATTERNS = 100
@@ -25,6 +39,32 @@ _REMEMBERED = 16  # topics of any client, of which a gateway may have ten thousa
 _REMEMBERED_AT_MOST = 1_024  # topics of one client, while there is room for more than the above
 _ROOM_FOR_MORE = 65_536  # topics of all clients together, beyond the above: some 20 MiB
 _REMEMBERED_LENGTH = 256  # characters
+_MQTT_WILDCARD = re.compile(r"(?:^|/)(?:#$|\+(?:/|$))")
+
+
+class Action(StrEnum):
+    """What a client may do; the names of the lists in `Rules`."""
+
+    PUBLISH = "publish"
+    SUBSCRIBE = "subscribe"
+
+
+def patterns_of(rules: Rules, action: Action) -> tuple[str, ...] | None:
+    """The list for an action."""
+    return rules.publish if action is Action.PUBLISH else rules.subscribe
+
+
+def with_patterns(rules: Rules, action: Action, patterns: tuple[str, ...] | None) -> Rules:
+    """Replace the list for an action."""
+    return replace(rules, **{action.value: patterns})
+
+
+def with_pattern(rules: Rules, action: Action, pattern: str) -> Rules:
+    """Add a rule. An unrestricted list then allows only this rule, or for a deny rule everything else."""
+    patterns = patterns_of(rules, action)
+    if patterns is None:
+        patterns = (EVERYTHING,) if pattern.startswith(DENY) else ()
+    return rules if pattern in patterns else with_patterns(rules, action, (*patterns, pattern))
 
 
 def check_rules(rules: Rules) -> None:
@@ -39,13 +79,44 @@ def check_rules(rules: Rules) -> None:
                 f"a list has {len(patterns or ())} patterns, {MAX_PATTERNS} are allowed: join some"
             )
         for pattern in patterns or ():
-            check_pattern(pattern)
+            _check_rule(pattern)
+
+
+@lru_cache(maxsize=KEPT)  # the rows of an import mostly repeat their rules
+def _check_rule(rule: str) -> None:
+    marker, text = split_rule(rule)
+    if marker:
+        check_filter(text)
+    elif rule.partition("/")[0] == "+":
+        raise InvalidError(_syntax_hint(rule))
+    else:
+        check_pattern(rule)
+
+
+def syntax_warnings(rules: Rules) -> list[str]:
+    """One line for each RE2 pattern that was probably meant as an MQTT filter."""
+    return [_syntax_hint(text) for marker, text in _all(rules) if not marker and _MQTT_WILDCARD.search(text)]
+
+
+def _syntax_hint(pattern: str) -> str:
+    translated = "/".join({"+": "[^/]*", "#": ".*"}.get(level, level) for level in pattern.split("/"))
+    return (
+        f"the pattern {pattern!r} is read as RE2, where + and # are not MQTT wildcards: write {translated!r}, "
+        f"or {FILTER + pattern!r} for an MQTT filter"
+    )
 
 
 def placeholders(rules: Rules) -> set[str]:
-    """Which placeholders rules have, `${clientid}` and `${username}`."""
-    patterns = (*(rules.publish or ()), *(rules.subscribe or ()))
-    return {name for pattern in patterns for name in placeholders_of(pattern)}
+    """Which of `${clientid}` and `${username}` the rules use."""
+    return {
+        name
+        for marker, text in _all(rules)
+        for name in (PLACEHOLDER.findall(text) if marker else placeholders_of(text))
+    }
+
+
+def _all(rules: Rules) -> list[tuple[str, str]]:
+    return [split_rule(rule) for rule in dict.fromkeys((*(rules.publish or ()), *(rules.subscribe or ())))]
 
 
 class Permissions:
@@ -55,8 +126,8 @@ class Permissions:
 
     def __init__(self, rules: Rules, client_id: str, username: str | None) -> None:
         """Of a client with this id, as the broker knows it, and the user name of its CONNECT; rules are checked."""
-        self._publish = _filled(rules.publish, client_id, username)
-        self._subscribe = _filled(rules.subscribe, client_id, username)
+        self._publish = _RuleList(rules.publish, matches, client_id, username)
+        self._subscribe = _RuleList(rules.subscribe, allows, client_id, username)
         self.published: dict[str, str] = {}
         """Topic → its pattern, of what `publish` has allowed and remembers; who is in a hurry looks here first."""
         self._taken = 0  # of the room for more
@@ -94,7 +165,7 @@ class Permissions:
                 plain = parse_delayed(topic).topic
             except TopicError:
                 return None
-        return next((pattern for pattern, filled in self._publish if matches(filled, plain)), None)
+        return self._publish.allowing(plain)
 
     def subscribe(self, filter: str) -> str | None:
         """The pattern, as it was written, that allows a filter and all that it brings; None: it is denied.
@@ -106,7 +177,7 @@ class Permissions:
             plain = plain_filter(filter)
         except TopicError:
             return None
-        return next((pattern for pattern, filled in self._subscribe if allows(filled, plain)), None)
+        return self._subscribe.allowing(plain)
 
 
 def plain_filter(filter: str) -> str:
@@ -124,8 +195,35 @@ def plain_filter(filter: str) -> str:
         validate_filter(filter)
 
 
-def _filled(patterns: Sequence[str] | None, client_id: str, username: str | None) -> list[tuple[str, str]]:
-    """Each pattern as written, and filled in; without those that cannot be for this client."""
-    written = (EVERYTHING,) if patterns is None else patterns
-    filled = ((pattern, fill(pattern, client_id, username)) for pattern in written)
-    return [(pattern, ready) for pattern, ready in filled if ready is not None]
+class _RuleList:
+    """The rules for one action, with a client's names substituted."""
+
+    __slots__ = ("_allowed", "_denied")
+
+    def __init__(
+        self,
+        rules: Sequence[str] | None,
+        match_pattern: Callable[[str, str], bool],
+        client_id: str,
+        username: str | None,
+    ) -> None:
+        self._allowed: list[tuple[str, Callable[[str, str], bool], str]] = []
+        self._denied: list[str] = []
+        for rule in (EVERYTHING,) if rules is None else rules:
+            marker, text = split_rule(rule)
+            filled = fill_filter(text, client_id, username) if marker else fill(text, client_id, username)
+            if filled is None:
+                if marker == DENY:  # an unusable name must not let a client evade the rule
+                    self._allowed.clear()
+                    return
+            elif marker == DENY:
+                self._denied.append(filled)
+            else:
+                self._allowed.append((rule, covers if marker else match_pattern, filled))
+
+    def allowing(self, topic: str) -> str | None:
+        """The rule that allows a topic or filter; None if it is denied."""
+        for denied in self._denied:
+            if overlaps(denied, topic):
+                return None
+        return next((rule for rule, match, filled in self._allowed if match(filled, topic)), None)

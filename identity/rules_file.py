@@ -1,66 +1,67 @@
-"""Rules in CSV, a pattern a row: `Credentials` (their name), `Action` (publish, subscribe), `Pattern`."""
+"""Imports access rules from CSV: `Credentials`, `Action`, and one of `Pattern`, `Filter` and `Deny` in each row."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import replace
-from enum import StrEnum
 from functools import partial
 
 from identity.answers import Rules
-from identity.csv_rows import read_rows
+from identity.csv_rows import Row, at_line, one_of, read_rows
 from identity.errors import InvalidError
-from identity.patterns import check_pattern
+from identity.filter_rules import DENY, FILTER
+from identity.import_report import ImportReport, widened_rules
+from identity.rules import Action, check_rules, syntax_warnings, with_pattern
+from identity.stored_credentials import StoredCredentials
 
-_COLUMNS = ("credentials", "action", "pattern")
-
-
-class Action(StrEnum):
-    """What a client may do; the names of `Rules`' lists."""
-
-    PUBLISH = "publish"
-    SUBSCRIBE = "subscribe"
+_MARKERS = {"pattern": "", "filter": FILTER, "deny": DENY}
+_COLUMNS = ("credentials", "action", *_MARKERS)
 
 
-def patterns_of(rules: Rules, action: Action) -> tuple[str, ...] | None:
-    """One of the two lists."""
-    return rules.publish if action is Action.PUBLISH else rules.subscribe
-
-
-def with_patterns(rules: Rules, action: Action, patterns: tuple[str, ...] | None) -> Rules:
-    """The same rules with another list."""
-    return replace(rules, **{action.value: patterns})
-
-
-def with_pattern(rules: Rules, action: Action, pattern: str) -> Rules:
-    """The same rules with one more pattern; where nothing was said, which allowed everything, only it is allowed."""
-    patterns = patterns_of(rules, action) or ()
-    return rules if pattern in patterns else with_patterns(rules, action, (*patterns, pattern))
-
-
-def read_rules(lines: Iterable[str]) -> dict[str, Callable[[Rules], Rules]]:
-    """Read patterns; returns for each name of credentials how its rules change, for `change_rules`.
-
-    Args:
-        lines: Of the file, with their ends.
+def import_rules(repository: StoredCredentials, text: str, *, dry_run: bool = False) -> ImportReport:
+    """Add all rules of a decoded CSV file, or none. The report counts the affected credentials as replaced.
 
     Raises:
-        InvalidError: Something cannot be; the message says in which line.
+        InvalidError: A line is invalid; the message has its number.
+        NotThereError: A line names unknown credentials.
     """
+    report = ImportReport()
+    stored: dict[str, Rules] = {}
     added: dict[str, list[tuple[Action, str]]] = {}
-    for number, row in read_rows(lines, _COLUMNS, "credentials"):
-        try:
-            action = Action(row.get("action", "").strip().lower())
-            check_pattern(row.get("pattern", ""))
-        except InvalidError as error:
-            raise InvalidError(f"line {number}: {error}") from None
-        except ValueError:
-            raise InvalidError(f"line {number}: action: write one of {', '.join(Action)}") from None
-        added.setdefault(row["credentials"], []).append((action, row["pattern"]))
-    return {name: partial(_with_all, patterns) for name, patterns in added.items()}
+    last_lines: dict[str, int] = {}
+    for number, row in read_rows(text, _COLUMNS, "credentials", report.warnings):
+        with at_line(number):
+            name, action, rule = (
+                row["credentials"],
+                one_of(Action, row.get("action", ""), "action"),
+                _rule(row),
+            )
+            alone = with_pattern(Rules(), action, rule)
+            check_rules(alone)
+            if name not in stored:
+                stored[name] = repository.get(name).rules
+        added.setdefault(name, []).append((action, rule))
+        last_lines[name] = number
+        report.warnings += (f"line {number}: {warning}" for warning in syntax_warnings(alone))
+    for name, rules in added.items():
+        with at_line(last_lines[name]):
+            if changes := "; ".join(widened_rules(stored[name], _with_all(rules, stored[name]))):
+                report.widened.append(f"{name!r} {changes}")
+    report.replaced = len(added)
+    if not dry_run:
+        repository.change_rules({name: partial(_with_all, rules) for name, rules in added.items()})
+    return report
 
 
-def _with_all(patterns: list[tuple[Action, str]], rules: Rules) -> Rules:
-    for action, pattern in patterns:
-        rules = with_pattern(rules, action, pattern)
+def _rule(row: Row) -> str:
+    rules = [marker + row[column] for column, marker in _MARKERS.items() if row.get(column)]
+    if len(rules) != 1:
+        cause = "the row has several rules" if rules else "a pattern is empty"
+        raise InvalidError(f"{cause}: fill in one of the columns {', '.join(_MARKERS)}")
+    return rules[0]
+
+
+def _with_all(added: list[tuple[Action, str]], rules: Rules) -> Rules:
+    # Deny rules go last: added to an unrestricted list, one would keep everything else allowed.
+    for action, rule in sorted(added, key=lambda entry: entry[1].startswith(DENY)):
+        rules = with_pattern(rules, action, rule)
+        check_rules(rules)
     return rules

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from sqlalchemy import Select, bindparam, delete, exc, select
@@ -22,6 +22,7 @@ from identity.database import Database, Group
 from identity.errors import AlreadyThereError, InvalidError, NotThereError
 from identity.models import CredentialsRow, RevisionRow
 
+_BATCH_ROWS = 500  # below SQLite's limit on the values in one statement
 # Made once, and without the mapping: at each CONNECT, making them would take longer than the database does.
 _BASIC = (
     select(RevisionRow.revision.label("of_all"), *CredentialsRow.__table__.columns)
@@ -86,17 +87,18 @@ class StoredCredentials:
         wanted = list(ids)
         found: dict[int, Credentials] = {}
         with self._database.reading() as session:
-            for start in range(0, len(wanted), 500):  # SQLite takes so many values in one statement, and more
-                chosen = select(CredentialsRow).where(CredentialsRow.id.in_(wanted[start : start + 500]))
+            for start in range(0, len(wanted), _BATCH_ROWS):
+                chosen = select(CredentialsRow).where(
+                    CredentialsRow.id.in_(wanted[start : start + _BATCH_ROWS])
+                )
                 found |= {row.id: read(row) for row in session.scalars(chosen)}
         return found
 
     def list(self) -> list[Credentials]:
         """All, by name."""
         with self._database.reading() as session:
-            return [
-                read(row) for row in session.scalars(select(CredentialsRow).order_by(CredentialsRow.name))
-            ]
+            chosen = select(CredentialsRow).order_by(CredentialsRow.name)
+            return [read(row) for row in session.scalars(chosen.execution_options(yield_per=_BATCH_ROWS))]
 
     def get(self, name: str) -> Credentials:
         """Those of a name.
@@ -121,24 +123,33 @@ class StoredCredentials:
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             return _insert(session, credentials, revision)
 
-    def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
+    def put(
+        self,
+        many: Iterable[Credentials],
+        *,
+        allow_no_password: bool = False,
+        expected: Mapping[str, Credentials] | None = None,
+    ) -> tuple[int, int]:
         """Store many, all or none: those whose name is there replace what it has. Returns (added, replaced).
 
         Basic credentials without a password keep the one of those that they replace. Where there is none to keep, they
         let in whoever gives their names, which must be meant: `allow_no_password`.
 
+        `expected` is what the caller read earlier, by name. Credentials that changed since are not overwritten.
+
         Raises:
             InvalidError: Some cannot be.
-            AlreadyThereError: The client that some are for has others, under another name.
+            AlreadyThereError: The client that some are for has others under another name, or `expected` is stale.
         """
         ready = list(many)
         for credentials in ready:
             check_credentials(credentials)
         added = 0
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
-            for credentials in ready:
-                row = session.scalars(_named(credentials.name)).one_or_none()
+            for credentials, row in _with_rows(session, ready):
                 stored = None if row is None else read(row)
+                if expected is not None and stored != expected.get(credentials.name):
+                    raise AlreadyThereError(f"{credentials.name!r} changed during the import: run it again")
                 kept = _with_password_of(stored, credentials)
                 if (
                     isinstance(kept, BasicCredentials)
@@ -187,6 +198,17 @@ class StoredCredentials:
 
 def _named(name: str) -> Select[CredentialsRow]:
     return select(CredentialsRow).where(CredentialsRow.name == name)
+
+
+def _with_rows(
+    session: Session, many: Sequence[Credentials]
+) -> Iterator[tuple[Credentials, CredentialsRow | None]]:
+    """Pair credentials with their stored rows, with one query for each batch."""
+    for start in range(0, len(many), _BATCH_ROWS):
+        batch = many[start : start + _BATCH_ROWS]
+        chosen = select(CredentialsRow).where(CredentialsRow.name.in_([one.name for one in batch]))
+        rows = {row.name: row for row in session.scalars(chosen)}
+        yield from ((one, rows.get(one.name)) for one in batch)
 
 
 def _insert(session: Session, credentials: Credentials, revision: int) -> Credentials:

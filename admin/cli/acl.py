@@ -10,20 +10,33 @@ from rich.table import Table
 
 from admin.cli.cells import patterns, plain
 from admin.cli.console import out, tell
-from admin.cli.identity_database import CsvFile, DatabaseUrl, csv_lines, identity_database
+from admin.cli.identity_database import DatabaseUrl, identity_database
+from admin.cli.imports import CsvFile, DryRun, print_report, read_import
 from admin.errors import AdminError, UsageError
 from identity.answers import Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials
+from identity.filter_rules import DENY, FILTER, split_rule
 from identity.patterns import CLIENT_ID, USERNAME
-from identity.rules import Permissions, placeholders
-from identity.rules_file import Action, patterns_of, read_rules, with_pattern, with_patterns
+from identity.rules import (
+    Action,
+    Permissions,
+    patterns_of,
+    placeholders,
+    syntax_warnings,
+    with_pattern,
+    with_patterns,
+)
 
 app = typer.Typer(help="List, add, import, remove and check rules of credentials.", no_args_is_help=True)
 
 Name = Annotated[str, typer.Argument(help="What the credentials are called.", show_default=False)]
 What = Annotated[Action, typer.Argument(help="What a rule is about.", show_default=False)]
 Pattern = Annotated[
-    str, typer.Argument(help="A pattern (RE2) for a whole topic or filter.", show_default=False)
+    str, typer.Argument(help="An RE2 pattern, or an MQTT filter with --filter or --deny.", show_default=False)
+]
+IsFilter = Annotated[bool, typer.Option("--filter", help="The rule is an MQTT filter, such as sensors/#.")]
+IsDeny = Annotated[
+    bool, typer.Option("--deny", help="The rule is an MQTT filter to deny; it overrides all others.")
 ]
 
 
@@ -42,27 +55,52 @@ def list_rules(
 
 
 @app.command()
-def add(name: Name, action: What, pattern: Pattern, database: DatabaseUrl) -> None:
-    """Allow one pattern more; where everything was allowed until now, only it is from now on."""
+def add(
+    name: Name,
+    action: What,
+    pattern: Pattern,
+    database: DatabaseUrl,
+    is_filter: IsFilter = False,
+    deny: IsDeny = False,
+) -> None:
+    """Add a rule. Unrestricted credentials become limited to their first allow rule."""
+    rule = _rule(pattern, is_filter, deny)
     with identity_database(database) as stored:
         before = patterns_of(stored.credentials.get(name).rules, action)
-        stored.credentials.change_rules({name: lambda rules: with_pattern(rules, action, pattern)})
-    tell(f"{name} may {action} to {pattern}{', and nothing else' if not before else ''}")
+        stored.credentials.change_rules({name: lambda rules: with_pattern(rules, action, rule)})
+    marker, text = split_rule(rule)
+    if marker == DENY:
+        tell(f"{name} may not {action} to {text}")
+    else:
+        tell(f"{name} may {action} to {text}{', and nothing else' if not before else ''}")
+    for warning in syntax_warnings(with_pattern(Rules(), action, rule)):
+        tell(f"Warning: {warning}")
 
 
 @app.command()
-def remove(name: Name, action: What, pattern: Pattern, database: DatabaseUrl) -> None:
-    """Allow one pattern less; after the last one nothing is allowed."""
+def remove(
+    name: Name,
+    action: What,
+    pattern: Pattern,
+    database: DatabaseUrl,
+    is_filter: IsFilter = False,
+    deny: IsDeny = False,
+) -> None:
+    """Remove a rule. After the last one, nothing is allowed."""
+    rule = _rule(pattern, is_filter, deny)
 
     def without(rules: Rules) -> Rules:
         listed = patterns_of(rules, action) or ()
-        if pattern not in listed:
+        if rule not in listed:
             raise AdminError(f"{name} has no such pattern: `sluicemq acl list {name}` shows what it has.")
-        return with_patterns(rules, action, tuple(one for one in listed if one != pattern))
+        return with_patterns(rules, action, tuple(one for one in listed if one != rule))
 
-    changed = _change(database, name, without)
-    left = patterns_of(changed.rules, action)
-    tell(f"{name} may no longer {action} to {pattern}{'' if left else ', nor to anything else'}")
+    left = patterns_of(_change(database, name, without).rules, action)
+    marker, text = split_rule(rule)
+    if marker == DENY:
+        tell(f"Removed the {action} deny rule {text} from {name}")
+    else:
+        tell(f"{name} may no longer {action} to {text}{'' if left else ', nor to anything else'}")
 
 
 @app.command()
@@ -80,13 +118,14 @@ def nothing(name: Name, action: What, database: DatabaseUrl) -> None:
 
 
 @app.command("import")
-def import_rules(file: CsvFile, database: DatabaseUrl) -> None:
-    """Add all patterns of a CSV file (credentials, action, pattern), or none."""
-    with csv_lines(file) as lines:
-        changes = read_rules(lines)
+def import_rules(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False) -> None:
+    """Add all rules of a CSV file (credentials, action, and filter, deny or pattern), or none."""
+    from identity import rules_file
+
+    text = read_import(file)
     with identity_database(database) as stored:
-        stored.credentials.change_rules(changes)
-    tell(f"Added to the rules of {len(changes)}")
+        report = rules_file.import_rules(stored.credentials, text, dry_run=dry_run)
+    print_report(report, f"added to the rules of {report.replaced}", dry_run=dry_run)
 
 
 @app.command()
@@ -125,9 +164,18 @@ def check(
     permissions = Permissions(one.rules, client_id or "", username)
     by = permissions.publish(topic) if action is Action.PUBLISH else permissions.subscribe(topic)
     if by is None:
-        out.print("denied: no pattern allows it", markup=False)
+        has_deny = any(rule.startswith(DENY) for rule in patterns_of(one.rules, action) or ())
+        out.print(
+            f"denied: no pattern allows it{', or a deny rule overlaps it' if has_deny else ''}", markup=False
+        )
         raise typer.Exit(1)
     out.print(f"allowed by {plain(by)}", markup=False)
+
+
+def _rule(text: str, is_filter: bool, deny: bool) -> str:
+    if deny:
+        return DENY + text
+    return FILTER + text if is_filter else text
 
 
 def _change(database: str, name: str, change: Callable[[Rules], Rules]) -> Credentials:

@@ -11,11 +11,12 @@ from rich.table import Table
 
 from admin.cli.cells import plain, point_in_time
 from admin.cli.console import out, tell
-from admin.cli.identity_database import CsvFile, DatabaseUrl, csv_lines, identity_database, plain_errors
+from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
+from admin.cli.imports import CsvFile, DryRun, print_report, read_import
 from admin.errors import UsageError
 from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject
-from identity.blocked_file import parse_time, read_blocks
+from identity.blocked_file import import_blocks, parse_time
 
 app = typer.Typer(help="List, add, import and remove blocked clients.", no_args_is_help=True)
 
@@ -72,13 +73,12 @@ def add(
 
 
 @app.command("import")
-def import_blocked(file: CsvFile, database: DatabaseUrl) -> None:
+def import_blocked(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False) -> None:
     """Block all of a CSV file (by, value, pattern, reason, expires at), or none."""
-    with csv_lines(file) as lines:
-        read = read_blocks(lines)
+    text = read_import(file)
     with identity_database(database) as stored:
-        stored.blocked.put(read)
-    tell(f"Blocked {len(read)}")
+        report = import_blocks(stored.blocked, text, dry_run=dry_run)
+    print_report(report, f"blocked {report.added + report.replaced}", dry_run=dry_run)
 
 
 @app.command()

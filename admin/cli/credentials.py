@@ -9,9 +9,10 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
+from admin.cli import credentials_files
 from admin.cli.cells import both_lists, plain
 from admin.cli.console import out, tell
-from admin.cli.identity_database import CsvFile, DatabaseUrl, csv_lines, identity_database, plain_errors
+from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
 from admin.cli.secret_input import PasswordStdin, read_password
 from admin.errors import UsageError
 from identity.answers import ClientType, Rules
@@ -23,19 +24,30 @@ from identity.credentials import (
     check_credentials,
     unproven_placeholders,
 )
+from identity.filter_rules import FILTER
 from identity.patterns import CLIENT_ID
+from identity.rules import syntax_warnings
 
-app = typer.Typer(help="List, add, import and remove credentials of MQTT clients.", no_args_is_help=True)
+app = typer.Typer(
+    help="List, add, import, export and remove credentials of MQTT clients.", no_args_is_help=True
+)
 
 Name = Annotated[str, typer.Argument(help="What the credentials are called.")]
 Type = Annotated[ClientType, typer.Option("--client-type", case_sensitive=False, help="What clients become.")]
 Publish = Annotated[
     list[str] | None,
-    typer.Option("--publish", help="A pattern of topics; repeatable.", show_default="everything"),
+    typer.Option("--publish", help="An RE2 pattern of topics; repeatable.", show_default="everything"),
 ]
 Subscribe = Annotated[
     list[str] | None,
-    typer.Option("--subscribe", help="A pattern of filters; repeatable.", show_default="everything"),
+    typer.Option("--subscribe", help="An RE2 pattern of filters; repeatable.", show_default="everything"),
+]
+PublishFilter = Annotated[
+    list[str] | None, typer.Option("--publish-filter", help="An MQTT filter to publish within; repeatable.")
+]
+SubscribeFilter = Annotated[
+    list[str] | None,
+    typer.Option("--subscribe-filter", help="An MQTT filter to subscribe within; repeatable."),
 ]
 NoPublish = Annotated[bool, typer.Option("--no-publish", help="Nothing may be published.")]
 NoSubscribe = Annotated[bool, typer.Option("--no-subscribe", help="Nothing may be subscribed to.")]
@@ -72,7 +84,7 @@ def show(name: Name, database: DatabaseUrl) -> None:
     table.add_row("publish", publish)
     table.add_row("subscribe", subscribe)
     out.print(table)
-    _tell_of_claims(one)
+    _warn_about_rules(one)
 
 
 @app.command()
@@ -82,6 +94,8 @@ def add(
     client_id: Annotated[str | None, typer.Option(help="The client id that they are for.")] = None,
     username: Annotated[str | None, typer.Option(help="The user name that they are for.")] = None,
     client_type: Type = ClientType.DEVICE,
+    publish_filter: PublishFilter = None,
+    subscribe_filter: SubscribeFilter = None,
     publish: Publish = None,
     subscribe: Subscribe = None,
     no_publish: NoPublish = False,
@@ -96,10 +110,12 @@ def add(
 
     if no_password and password_stdin:
         raise UsageError("--no-password and --password-stdin contradict each other: give one of them.")
+    rules = Rules(
+        _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
+    )
     made = BasicCredentials(
-        name=name, client_type=client_type, rules=_rules(publish, subscribe, no_publish, no_subscribe),
-        client_id=client_id, username=username,
-    )  # fmt: skip
+        name=name, client_type=client_type, rules=rules, client_id=client_id, username=username
+    )
     with plain_errors():
         check_credentials(made)  # before anybody types a password
         if not no_password:
@@ -120,13 +136,17 @@ def add_x509(
         bool, typer.Option("--pattern", help="The common name is a pattern for the whole of it.")
     ] = False,
     client_type: Type = ClientType.DEVICE,
+    publish_filter: PublishFilter = None,
+    subscribe_filter: SubscribeFilter = None,
     publish: Publish = None,
     subscribe: Subscribe = None,
     no_publish: NoPublish = False,
     no_subscribe: NoSubscribe = False,
 ) -> None:
     """Add credentials for clients with a certificate."""
-    rules = _rules(publish, subscribe, no_publish, no_subscribe)
+    rules = Rules(
+        _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
+    )
     _add(
         database,
         X509Credentials(
@@ -141,6 +161,8 @@ def add_scram(
     database: DatabaseUrl,
     username: Annotated[str, typer.Option(help="The user name that they are for.", show_default=False)],
     client_type: Type = ClientType.DEVICE,
+    publish_filter: PublishFilter = None,
+    subscribe_filter: SubscribeFilter = None,
     publish: Publish = None,
     subscribe: Subscribe = None,
     no_publish: NoPublish = False,
@@ -150,7 +172,9 @@ def add_scram(
     """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5); the password is asked for."""
     from identity.passwords import scram_verifiers
 
-    rules = _rules(publish, subscribe, no_publish, no_subscribe)
+    rules = Rules(
+        _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
+    )
     with plain_errors():
         verifiers = scram_verifiers(read_password(from_stdin=password_stdin))
     made = ScramCredentials(
@@ -177,25 +201,9 @@ def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = 
     tell(f"{name} has another password now")
 
 
-@app.command("import")
-def import_credentials(
-    file: CsvFile,
-    database: DatabaseUrl,
-    allow_no_password: Annotated[
-        bool, typer.Option("--allow-no-password", help="Take new ones that let in whoever gives their names.")
-    ] = False,
-) -> None:
-    """Add all credentials of a CSV file, or none; those whose name is there already are replaced.
-
-    Where the password's cell is empty, what is replaced keeps its own.
-    """
-    from identity.credentials_file import read_credentials
-
-    with csv_lines(file) as lines:
-        read = read_credentials(lines)
-    with identity_database(database) as stored:
-        added, replaced = stored.credentials.put(read, allow_no_password=allow_no_password)
-    tell(f"Added {added} and replaced {replaced}")
+app.command("import")(credentials_files.import_csv)
+app.command("import-mosquitto")(credentials_files.import_mosquitto)
+app.command("export")(credentials_files.export_csv)
 
 
 @app.command()
@@ -206,26 +214,23 @@ def remove(name: Name, database: DatabaseUrl) -> None:
     tell(f"Removed {name}")
 
 
-def _rules(
-    publish: list[str] | None, subscribe: list[str] | None, no_publish: bool, no_subscribe: bool
-) -> Rules:
-    if (publish and no_publish) or (subscribe and no_subscribe):
-        raise UsageError("Give patterns, or say that there are none: not both.")
-    return Rules(() if no_publish else _listed(publish), () if no_subscribe else _listed(subscribe))
-
-
-def _listed(given: list[str] | None) -> tuple[str, ...] | None:
-    return tuple(given) if given else None
+def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool) -> tuple[str, ...] | None:
+    rules = (*(patterns or ()), *(FILTER + filter for filter in filters or ()))
+    if rules and nothing:
+        raise UsageError("Give rules, or --no-publish or --no-subscribe for that action: not both.")
+    return rules if rules or nothing else None
 
 
 def _add(database: str, made: Credentials) -> None:
     with identity_database(database) as stored:
         stored.credentials.add(made)
     tell(f"Added {made.name}")
-    _tell_of_claims(made)
+    _warn_about_rules(made)
 
 
-def _tell_of_claims(one: Credentials) -> None:
+def _warn_about_rules(one: Credentials) -> None:
+    for warning in syntax_warnings(one.rules):
+        tell(f"Warning: {warning}")
     for name in sorted(unproven_placeholders(one)):
         what = (
             "a client may give any name" if name == CLIENT_ID else "there is no name, so they allow nothing"

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TextIO
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -28,9 +27,6 @@ _OPTION: Any = typer.Option(
 )
 DatabaseUrl = Annotated[str, _OPTION]
 OptionalDatabaseUrl = Annotated[str | None, _OPTION]
-CsvFile = Annotated[
-    Path, typer.Argument(help="A CSV file; its first line names the columns.", exists=True, dir_okay=False)
-]
 
 
 @dataclass(frozen=True)
@@ -82,18 +78,3 @@ def plain_errors() -> Iterator[None]:
         raise UsageError(f"{error}.") from error
     except IdentityError as error:
         raise AdminError(f"{error}.") from error
-
-
-@contextmanager
-def csv_lines(path: Path) -> Iterator[TextIO]:
-    """The lines of a CSV file.
-
-    Raises:
-        AdminError: It cannot be read.
-    """
-    try:
-        file = path.open(encoding="utf-8", newline="")
-    except OSError as error:
-        raise AdminError(f"{path} cannot be read: {error.strerror}.") from error
-    with file, plain_errors():
-        yield file

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
+from identity.credentials import MAX_NAME_BYTES
 
 PasswordStdin = Annotated[
     bool, typer.Option("--password-stdin", help="Read the password from stdin, its first line.")
@@ -27,10 +28,12 @@ def read_password(*, from_stdin: bool, what: str = "Password") -> str:
             )
         return str(typer.prompt(what, hide_input=True, confirmation_prompt=True, err=True))
     try:
-        password = sys.stdin.readline()
+        password = sys.stdin.readline(MAX_NAME_BYTES + 3)  # room for a byte order mark and CRLF
     except UnicodeDecodeError:
         raise UsageError("The password on stdin is not UTF-8.") from None
-    password = password.removesuffix("\n").removesuffix("\r")
+    password = password.removeprefix("\ufeff").removesuffix("\n").removesuffix("\r")
+    if len(password) > MAX_NAME_BYTES:
+        raise UsageError(f"The password on stdin exceeds {MAX_NAME_BYTES:,} characters: use a shorter one.")
     if not password:
         raise UsageError("The first line of stdin, which must be the password, is empty.")
     return password

@@ -8,9 +8,11 @@ import pytest
 
 from identity.answers import ClientType, Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
-from identity.credentials_file import read_credentials
-from identity.errors import InvalidError
+from identity.credentials_file import import_credentials, read_credentials
+from identity.credentials_import import CredentialsImport
+from identity.errors import AlreadyThereError, InvalidError
 from identity.passwords import is_password
+from identity.stored_credentials import StoredCredentials
 
 SECRET = "s3cret-pw"
 
@@ -60,38 +62,48 @@ def test_each_kind() -> None:
 @pytest.mark.parametrize(
     ("lines", "said"),
     [
-        ([], "the first line must name the columns"),
-        (["client_id,password", f"a,{SECRET}"], "the first line must name the columns"),
-        ([f"a,b,{SECRET}"], "the first line's cell 1 names no column"),
-        ([f"name,{SECRET}"], "the first line's cell 2 names no column"),
-        (["name,Name"], "each once"),
-        (["name,client_id,password", f"a,c,{SECRET},x"], "line 2: 4 cells, but 3 columns"),
-        (["name,client_id", "a,c", "b,d", "a,e"], "line 4: the name stands in line 2 already"),
+        ([], "no header"),
+        (["client_id,password", f"a,{SECRET}"], "the column 'name' is missing"),
+        ([f"a,b,{SECRET}"], "no header"),
+        ([f"name,{SECRET}"], "line 1: column 2 is unknown"),
+        (["name,Name"], "appears twice"),
+        (["name,client_id,password", f"a,c,{SECRET},x"], "line 2: cell 4 has no column"),
+        (["name,client_id", "a,c", "b,d", "a,e"], "line 4: the name is already used in line 2"),
         (["name,client_id,password", f",c,{SECRET}"], "line 2: the name of the credentials is empty"),
         (["name,password", f"a,{SECRET}"], "line 2: the credentials 'a' need a client id"),
-        (["name,client_id,client type", f"a,c,{SECRET}"], "line 2: the client type is none that there is"),
-        (["name,client_id,kind", f"a,c,{SECRET}"], "line 2: the kind is none"),
+        (["name,client_id,client type", f"a,c,{SECRET}"], "line 2: client type: write one of"),
+        (["name,client_id,kind", f"a,c,{SECRET}"], "line 2: kind: write one of"),
         (["name,kind,common name", "a,x509,"], "line 2: the common name is empty"),
         (["name,kind,common name,common name is pattern", "a,x509,(,yes"], "line 2: the pattern"),
         (["name,kind,common name,common name is pattern", f"a,x509,b,{SECRET}"], "write true or false"),
-        (["name,kind,username", "a,scram,u"], "line 2: the password is empty"),
+        (["name,kind,username", "a,scram,u"], "line 2: the credentials 'a' need a password"),
         (["name,client_id,pub auth rule patterns", "a,c,("], "line 2: the pattern"),
         (["name,client_id", '"a"b,c'], "line 2: this is not CSV"),
+        (["name,client_id,description", 'a,c,"two\nlines"', "a,d,"], "line 4: the name"),
+        (["a,c", "name,client_id"], "line 1 looks like data"),
+        (["name,client_id", "," * 2_000_000], "line 2: .*row larger than"),
+        (["name,client_id,password hash", f"a,c,{SECRET}"], "line 2: the password hash is damaged"),
+        (["name,kind,username,password hash", "a,scram,u,[]"], "line 2: .*not a SCRAM verifier"),
+        (["name,client_id,publish filters", "a,c,a/#/b"], "line 2: .*must be the last level"),
+        (["anna:$7$101$salt$digest"], "import-mosquitto"),
     ],
 )
-def test_a_file_that_cannot_be(lines: list[str], said: str) -> None:
+def test_a_dry_run_rejects_an_invalid_file(database, lines, said):
     with pytest.raises(InvalidError, match=said) as caught:
-        read(*lines)
+        import_credentials(
+            StoredCredentials(database), "\n".join(lines), allow_no_password=True, dry_run=True
+        )
     assert SECRET not in str(caught.value)
     assert "\n" not in str(caught.value)
 
 
-def test_what_is_not_utf_8() -> None:
-    lines = io.TextIOWrapper(io.BytesIO(b"name,client_id\na,\xff\n"), "utf-8", newline="")
-    with pytest.raises(InvalidError, match="not UTF-8"):
-        read_credentials(lines)
-
-
-def test_cells_of_several_lines() -> None:
-    with pytest.raises(InvalidError, match="line 4: the name"):
-        read("name,client_id,description", 'a,c,"two\nlines"', "a,d,")
+def test_an_import_does_not_undo_a_concurrent_change(database):
+    repository = StoredCredentials(database)
+    stored = repository.add(X509Credentials(name="a", common_name="a"))
+    batch = CredentialsImport(repository)
+    batch.add(2, X509Credentials(name="b", common_name="b"))
+    batch.add(3, stored)
+    repository.change_rules({"a": lambda _: Rules((), ())})
+    with pytest.raises(AlreadyThereError, match="changed during the import"):
+        batch.finish(dry_run=False)
+    assert [one.rules for one in repository.list()] == [Rules((), ())]

@@ -1,0 +1,85 @@
+"""`sluicemq credentials import`, `import-mosquitto` and `export`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from admin.cli.console import tell
+from admin.cli.identity_database import DatabaseUrl, identity_database
+from admin.cli.imports import CsvFile, DryRun, print_report, read_import
+from admin.errors import AdminError
+
+
+def import_csv(
+    file: CsvFile,
+    database: DatabaseUrl,
+    allow_no_password: Annotated[
+        bool, typer.Option("--allow-no-password", help="Accept new credentials without a password.")
+    ] = False,
+    dry_run: DryRun = False,
+) -> None:
+    """Add or update all credentials of a CSV file, or none.
+
+    Missing columns and empty password cells keep the stored values. Rights that widen are listed.
+    """
+    from identity.credentials_file import import_credentials
+
+    text = read_import(file)
+    with identity_database(database) as stored:
+        report = import_credentials(
+            stored.credentials, text, allow_no_password=allow_no_password, dry_run=dry_run
+        )
+    print_report(report, f"added {report.added} and replaced {report.replaced}", dry_run=dry_run)
+
+
+def import_mosquitto(
+    password_file: Annotated[
+        Path, typer.Argument(help="Mosquitto's password_file.", exists=True, dir_okay=False)
+    ],
+    database: DatabaseUrl,
+    acl: Annotated[
+        Path | None,
+        typer.Option(help="Mosquitto's acl_file; replaces the users' rules.", exists=True, dir_okay=False),
+    ] = None,
+    dry_run: DryRun = False,
+) -> None:
+    """Add or update all users of a Mosquitto password file, or none. Devices keep their passwords."""
+    from identity.mosquitto import migration
+
+    passwords, rules = read_import(password_file), read_import(acl) if acl else None
+    with identity_database(database) as stored:
+        report = migration.import_mosquitto(stored.credentials, passwords, rules, dry_run=dry_run)
+    print_report(report, f"added {report.added} and replaced {report.replaced}", dry_run=dry_run)
+
+
+def export_csv(
+    database: DatabaseUrl,
+    file: Annotated[Path | None, typer.Argument(help="The file to create.", show_default="stdout")] = None,
+    with_hashes: Annotated[
+        bool, typer.Option("--with-hashes", help="Include password hashes, for import into another database.")
+    ] = False,
+) -> None:
+    """Write all credentials as CSV that `import` reads and that is safe to open in a spreadsheet."""
+    from identity.credentials_export import export_credentials
+
+    with identity_database(database) as stored:
+        listed = stored.credentials.list()
+    text = export_credentials(listed, with_hashes=with_hashes)
+    if file is None or file == Path("-"):
+        sys.stdout.buffer.write(text.encode())
+    else:
+        _create_private(file, text.encode("utf-8-sig"))  # Excel needs the byte order mark to detect UTF-8
+    tell(f"Exported {len(listed)}")
+
+
+def _create_private(path: Path, data: bytes) -> None:
+    try:
+        with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+            file.write(data)
+    except OSError as error:
+        raise AdminError(f"Cannot create {path} ({error.strerror}): choose another path.") from error

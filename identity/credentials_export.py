@@ -1,0 +1,57 @@
+"""Writes credentials as CSV that `identity.credentials_file` reads back."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterable
+
+from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
+from identity.credentials_file import UNRESTRICTED
+from identity.credentials_row import encode_verifiers
+from identity.spreadsheet_cells import escape_cell
+
+_COLUMNS = (
+    "Name",
+    "Kind",
+    "Client type",
+    "Client ID",
+    "Username",
+    "Common name",
+    "Common name is pattern",
+    "Pub auth rule patterns",
+    "Sub auth rule patterns",
+)
+
+
+def export_credentials(credentials: Iterable[Credentials], *, with_hashes: bool = False) -> str:
+    """CSV that is safe to open in a spreadsheet. It contains no secret unless `with_hashes` is set."""
+    output = io.StringIO()
+    columns = (*_COLUMNS, "Password hash") if with_hashes else _COLUMNS
+    writer = csv.DictWriter(output, columns, extrasaction="ignore", quoting=csv.QUOTE_ALL)
+    writer.writeheader()
+    writer.writerows(map(_row, credentials))
+    return output.getvalue()
+
+
+def _row(one: Credentials) -> dict[str, str]:
+    cells: dict[str, str | None] = {"Name": one.name, "Kind": one.kind, "Client type": one.client_type}
+    match one:
+        case BasicCredentials():
+            cells |= {
+                "Client ID": one.client_id,
+                "Username": one.username,
+                "Password hash": one.password_hash,
+            }
+        case X509Credentials():
+            cells |= {"Common name": one.common_name, "Common name is pattern": str(one.is_pattern).lower()}
+        case ScramCredentials():
+            cells |= {"Username": one.username, "Password hash": encode_verifiers(one.verifiers)}
+    return {column: escape_cell(value or "") for column, value in cells.items()} | {
+        "Pub auth rule patterns": _rules_cell(one.rules.publish),
+        "Sub auth rule patterns": _rules_cell(one.rules.subscribe),
+    }
+
+
+def _rules_cell(rules: tuple[str, ...] | None) -> str:
+    return UNRESTRICTED if rules is None else ";".join(map(escape_cell, rules))

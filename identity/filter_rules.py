@@ -1,0 +1,93 @@
+"""Access rules written as MQTT topic filters.
+
+They share a list with RE2 patterns and start with a marker that is invalid RE2, so the two cannot be confused.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import zip_longest
+
+from contracts.delayed_record import DELAYED_PREFIX
+from contracts.errors import TopicError
+from contracts.topics import EXCLUSIVE_PREFIX, QUEUE_PREFIX, SHARE_PREFIX, stays_within_level, validate_filter
+from identity.errors import InvalidError
+from identity.patterns import CLIENT_ID, MAX_PATTERN, USERNAME
+
+FILTER = "(?filter)"
+"""Marks a filter whose topics are allowed."""
+DENY = "(?deny)"
+"""Marks a filter whose topics are denied, whatever other rules allow."""
+PLACEHOLDER = re.compile(r"\$\{[^}]*\}")
+
+_WILDCARDS = ("+", "#")
+
+
+def split_rule(rule: str) -> tuple[str, str]:
+    """A rule's marker (empty for an RE2 pattern) and the text after it."""
+    marker = next((marker for marker in (FILTER, DENY) if rule.startswith(marker)), "")
+    return marker, rule.removeprefix(marker)
+
+
+def check_filter(filter: str) -> None:
+    """Validate the filter of a rule.
+
+    Raises:
+        InvalidError: It is malformed, too long, or could never match.
+    """
+    if len(filter) > MAX_PATTERN:
+        raise InvalidError(f"a filter has {len(filter)} characters: shorten it to {MAX_PATTERN}")
+    if filter.startswith((SHARE_PREFIX, QUEUE_PREFIX, EXCLUSIVE_PREFIX, DELAYED_PREFIX)):
+        raise InvalidError(f"rules apply to the topic after the prefix of {filter!r}: remove the prefix")
+    if split_rule(filter)[0]:
+        raise InvalidError(f"{filter!r} is a marked rule, not a plain filter: give it as a pattern")
+    if set(PLACEHOLDER.findall(filter)) - {CLIENT_ID, USERNAME}:
+        raise InvalidError(f"the filter {filter!r} has an unknown placeholder: use {CLIENT_ID} or {USERNAME}")
+    try:
+        filter.encode()
+        validate_filter(filter)
+    except UnicodeEncodeError:
+        raise InvalidError(f"the filter {filter!r} is not valid UTF-8: retype it") from None
+    except TopicError as error:
+        raise InvalidError(str(error)) from None
+
+
+def fill_filter(filter: str, client_id: str, username: str | None) -> str | None:
+    """Substitute a client's names; None if a required name is missing or is not a single topic level."""
+    values = {CLIENT_ID: client_id, USERNAME: username or ""}
+    if not all(stays_within_level(values[name]) for name in PLACEHOLDER.findall(filter)):
+        return None
+    return PLACEHOLDER.sub(lambda found: values[found[0]], filter)
+
+
+def covers(outer: str, inner: str) -> bool:
+    """Whether the filter `outer` matches every topic that the filter or topic `inner` matches."""
+    if _excludes_system_topic(outer, inner):
+        return False
+    for wide, narrow in zip_longest(outer.split("/"), _levels(inner)):
+        if wide == "#":
+            return True
+        if narrow in (None, "#") or wide not in ("+", narrow):
+            return False
+    return True
+
+
+def overlaps(first: str, second: str) -> bool:
+    """Whether two filters or topics have a topic in common."""
+    if _excludes_system_topic(first, second) or _excludes_system_topic(second, first):
+        return False
+    for levels in zip_longest(_levels(first), _levels(second)):
+        if "#" in levels:
+            return True
+        if None in levels or ("+" not in levels and levels[0] != levels[1]):
+            return False
+    return True
+
+
+def _levels(filter: str) -> list[str]:
+    # These two have no parent level to match: it would be the empty topic, which is invalid.
+    return (filter.replace("#", "+/#") if filter in ("#", "/#") else filter).split("/")
+
+
+def _excludes_system_topic(filter: str, topic: str) -> bool:
+    return topic.startswith("$") and filter.startswith(_WILDCARDS)  # [MQTT-4.7.2-1]

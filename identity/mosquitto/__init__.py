@@ -1,0 +1,1 @@
+"""Migration from Mosquitto: its password hashes, password files and ACL files."""

@@ -1,0 +1,29 @@
+"""Reversible escaping of values that a spreadsheet would evaluate, split or round."""
+
+from __future__ import annotations
+
+import re
+from urllib.parse import quote, unquote
+
+_UNSAFE = re.compile(
+    r"""\A[-=+@'"\s\uff0b\uff0d\uff1d\uff20]  # starts a formula, also in full width or after trimming
+      | \s\Z
+      | ;                                     # separates rules, and cells in many locales
+      | \A(?:0\d+|\d{12,}|\d+[eE]\d+)\Z       # serial numbers lose digits when read as numbers
+    """,
+    re.VERBOSE,
+)
+
+
+def escape_cell(value: str) -> str:
+    """Prefix an unsafe value with an apostrophe and percent-encode its separators, spaces and control characters."""
+    if value.isprintable() and not _UNSAFE.search(value):
+        return value
+    return "'" + "".join(char if char.isprintable() and char not in "%; " else quote(char) for char in value)
+
+
+def unescape_cell(cell: str) -> str:
+    """Undo `escape_cell`. Text that it cannot have produced, such as `'t Hooft`, is unchanged."""
+    if cell.startswith("'") and escape_cell(value := unquote(cell[1:])) == cell:
+        return value
+    return cell
