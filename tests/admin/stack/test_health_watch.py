@@ -17,3 +17,9 @@ def test_a_crash_loop_is_printed_once_and_then_its_recovery():
     assert lines == ["Warning: It failed.", "Warning: Its batches fail."]
     assert changes.lines([], 30) + changes.lines([], 31) == ["Sink a has recovered."]
     assert changes.lines([FAILED], 40) + changes.lines([FAILED], 47) == ["Warning: It failed."]
+
+
+def test_a_security_warning_that_ends_is_not_a_recovery():
+    changes = HealthChanges(0, reports_recovery=False)
+    assert changes.lines([Problem("Gateway gw1", "unauthenticated", "Open.")], 0) == ["Warning: Open."]
+    assert changes.lines([], 1) == []
