@@ -8,7 +8,19 @@ from dataclasses import dataclass, replace
 
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
-from contracts.kafka_topics import MIN_IN_SYNC, SAFE_IN_SYNC, SAFE_REPLICATION, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import (
+    MAX_PACKET_BYTES,
+    MIN_IN_SYNC,
+    SAFE_IN_SYNC,
+    SAFE_REPLICATION,
+    KafkaTopic,
+    KafkaTopics,
+)
+from contracts.record_sizes import (
+    RECORD_LIMIT,
+    packet_limit,
+    sized_for,
+)
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import Kafka
 from kafkaio.topic_admin import TopicAdmin, TopicState
@@ -65,18 +77,27 @@ class TopicAdministration:
         return [state.topic for state in found.values() if state.name.startswith(prefix)]
 
     @admin_errors()
-    def create(self, topics: Sequence[KafkaTopic], replication_factor: int = AUTOMATIC) -> list[str]:
-        """Create the missing topics of one prefix, and wait until they can be used. Return their names."""
+    def create(
+        self,
+        topics: Sequence[KafkaTopic],
+        replication_factor: int = AUTOMATIC,
+        packet_bytes: int = MAX_PACKET_BYTES,
+    ) -> list[str]:
+        """Create the missing topics of one prefix, and wait until they can be used. Return their names.
+
+        They allow packets of `packet_bytes`, or larger ones if `tbmq.msg.all` does.
+        """
         present = set(self.admin.names())
         missing = [topic for topic in topics if topic.name not in present]
         if not missing:
             return []
         names = [topic.name for topic in missing]
+        publishes = KafkaTopics(names[0].partition(".")[0]).publishes
+        for state in self.admin.describe(present & {publishes}).values():
+            packet_bytes = max(packet_bytes, packet_limit(int(state.effective.get(RECORD_LIMIT, 0))))
+        missing = [sized_for(topic, packet_bytes) for topic in missing]
         replication = None
-        if (
-            replication_factor != AUTOMATIC
-            or KafkaTopics(names[0].partition(".")[0]).publishes not in present
-        ):
+        if replication_factor != AUTOMATIC or publishes not in present:
             replication, config = self._durability(names[0], replication_factor)
             missing = [replace(topic, config=config | topic.config) for topic in missing]
         create_topics(self.admin.connection, missing, replication, overrides=self.overrides)

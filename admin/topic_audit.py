@@ -8,12 +8,18 @@ from dataclasses import dataclass, replace
 from admin.kafka_topics import Difference, compare
 from contracts.errors import ContractError
 from contracts.kafka_topics import (
-    MAX_ROUTED_RECORD_BYTES,
+    MAX_PACKET_BYTES,
     MIN_IN_SYNC,
     SAFE_IN_SYNC,
     SAFE_REPLICATION,
     KafkaTopic,
     KafkaTopics,
+)
+from contracts.record_sizes import (
+    RECORD_LIMIT,
+    packet_limit,
+    required_record_bytes,
+    sized_for,
 )
 from contracts.topic_overrides import TopicOverrides
 from kafkaio.topic_admin import TopicState
@@ -57,6 +63,14 @@ class TopicAudit:
     overrides: TopicOverrides
     replication_factor: int | None = None
     """None: that of `tbmq.msg.all`."""
+    max_packet_size: int = MAX_PACKET_BYTES
+
+    @property
+    def packet_bytes(self) -> int:
+        """The packet limit that every topic must allow. It is never lowered: stored messages may need it."""
+        publishes = self.found.get(self.names.publishes)
+        current = int(publishes.effective.get(RECORD_LIMIT, 0)) if publishes else 0
+        return max(self.max_packet_size, packet_limit(current))
 
     @property
     def replication(self) -> int:
@@ -80,9 +94,10 @@ class TopicAudit:
             pass  # The name does not end in a node id.
         # The operator chooses the settings of APPLICATION topics, apart from a minimum record size.
         config = {name: value for name, value in state.config.items() if name == "cleanup.policy"}
-        is_small = int(state.effective.get("max.message.bytes", 0)) < MAX_ROUTED_RECORD_BYTES
+        required = required_record_bytes(state.name, self.packet_bytes)
+        is_small = int(state.effective.get(RECORD_LIMIT, 0)) < required
         if is_small and state.name.startswith(self.names.application_prefix):
-            config["max.message.bytes"] = str(MAX_ROUTED_RECORD_BYTES)
+            config[RECORD_LIMIT] = str(required)
         return KafkaTopic(state.name, state.partitions, config)
 
     def _compare(self, wanted: KafkaTopic) -> Iterator[Difference]:
@@ -92,6 +107,7 @@ class TopicAudit:
             return
         if state.replication < self.replication:
             yield Difference(state.name, REPLICATION, str(self.replication), str(state.replication))
+        wanted = sized_for(wanted, self.packet_bytes)
         wanted = self.overrides.apply(replace(wanted, config=self._corrections(state) | wanted.config))
         for difference in compare(wanted, state.topic):
             if difference.setting in state.effective.keys() - state.config.keys():

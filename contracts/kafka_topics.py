@@ -17,9 +17,9 @@ from contracts.topics import parse_share
 
 DEFAULT_PREFIX = "tbmq"
 MAX_PACKET_BYTES = 1 << 20
-"""The largest MQTT packet that a gateway may be configured to take, in bytes."""
+"""The default packet limit. The sizes below suit it; contracts.record_sizes raises them for a higher one."""
 MAX_PUBLISH_RECORD_BYTES = 2 << 20
-"""`max.message.bytes` of `tbmq.msg.all`: a packet, its headers, and the in-band routes (at most 256 KiB of them)."""
+"""`max.message.bytes` of `tbmq.msg.all`: a packet, its headers, and the in-band routes."""
 MAX_ROUTED_RECORD_BYTES = 3 << 20
 """The same for routed records, which carry a filter (up to 64 KiB) and an id more. Larger by construction, so that no
 record that Kafka once took can be too large for where the router sends it (I11)."""

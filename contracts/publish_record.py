@@ -6,15 +6,13 @@ one; a writer that is no gateway may leave every header out. docs/kafka-format.m
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from json.encoder import encode_basestring
 
 from contracts import headers as h
 from contracts import json_text
 from contracts.errors import RecordError
-
-MAX_ROUTES_BYTES = 256 << 10
-"""The largest `routes` header in bytes. A publish that hits more fresh routes than fit waits until some are pruned."""
 
 ROUTES_DDL = "array<struct<filter:string,kind:string,node:string>>"
 """Schema of the `routes` header's JSON, as Spark's from_json takes it."""
@@ -115,8 +113,18 @@ def property_headers(properties: MessageProperties) -> h.Headers:
 
 def routes_header(routes: Sequence[RouteHit]) -> tuple[str, bytes]:
     """The `routes` header: JSON of `ROUTES_DDL`. It is always the last one, so the router finds it without a search."""
-    rows = [{"filter": hit.filter, "kind": hit.kind, "node": hit.node} for hit in routes]
-    return (h.ROUTES, json_text.dump(rows).encode())
+    return join_route_rows(route_rows(hit.filter, hit.kind, [hit.node]) for hit in routes)
+
+
+def route_rows(filter: str, kind: str, nodes: Iterable[str]) -> bytes:
+    """The part of a `routes` header for one or more targets of a filter, without Python code per target."""
+    start = f'{{"filter":{encode_basestring(filter)},"kind":{encode_basestring(kind)},"node":'
+    return (start + ("}," + start).join(map(encode_basestring, nodes)) + "}").encode()
+
+
+def join_route_rows(parts: Iterable[bytes]) -> tuple[str, bytes]:
+    """The `routes` header made of `route_rows`."""
+    return (h.ROUTES, b"[%b]" % b",".join(parts))
 
 
 def encode_headers(record: PublishRecord) -> h.Headers:

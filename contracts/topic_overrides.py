@@ -14,7 +14,7 @@ OVERRIDES_VARIABLE = "SLUICEMQ_TOPIC_CONFIG"
 _RULE = re.compile(r"(?:([A-Za-z0-9._*-]+):)?([a-z][a-z0-9.]*)\s*=\s*([^\s=]*)")
 _FIXED = {
     "cleanup.policy": "state must be compacted and messages must not be",
-    "max.message.bytes": "every accepted message must fit each topic that it is routed to",
+    "max.message.bytes": "every accepted message must fit each topic that it is routed to (see --max-packet-size)",
 }
 _MINIMUM = {
     "delete.retention.ms": TOMBSTONE_RETENTION_MS,

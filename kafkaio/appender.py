@@ -15,6 +15,7 @@ from collections.abc import Callable
 from confluent_kafka import KafkaError, KafkaException, Message
 
 from contracts.headers import Headers
+from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES
 from kafkaio.clients import new_producer
 from kafkaio.connection import Kafka
 
@@ -32,12 +33,17 @@ class Appender:
     the queue appears full from then on, so that clients keep their messages and send them again elsewhere.
     """
 
-    def __init__(self, kafka: Kafka, on_fatal: Callable[[Exception], None] | None = None) -> None:
+    def __init__(
+        self,
+        kafka: Kafka,
+        on_fatal: Callable[[Exception], None] | None = None,
+        max_record_bytes: int = MAX_PUBLISH_RECORD_BYTES,
+    ) -> None:
         """Connect. `on_fatal` is called once, in the loop, if the producer fails for good or a callback raises."""
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
         self._on_fatal = on_fatal
-        self._producer = new_producer(kafka, logged=True)
+        self._producer = new_producer(kafka, {"message.max.bytes": max_record_bytes}, logged=True)
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._overflow: deque[tuple[str, bytes | None, bytes, Headers, Durable, int]] = deque()

@@ -11,7 +11,10 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
 
-from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES, MAX_SESSION_RECORD_BYTES
+from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from kafkaio.client_log import LOGGED, QUIET
 from kafkaio.connection import Kafka, KafkaConnection, resolve
 from kafkaio.security import OAuthLogin, PasswordLogin
@@ -36,7 +39,7 @@ _PRODUCER = {
 }
 _TRANSACTIONAL_PRODUCER: dict[str, Any] = {
     "transaction.timeout.ms": 30_000,  # a successor aborts an open transaction without waiting for this
-    "message.max.bytes": MAX_SESSION_RECORD_BYTES,
+    "message.max.bytes": LARGEST_RECORD_BYTES,  # `Transaction` checks each topic's own limit
     "partitioner": "murmur2_random",
     "linger.ms": 20,  # a commit flushes at once; until then, records gather in one batch
 }
@@ -45,7 +48,7 @@ _CONSUMER = {
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",  # skip only what retention has deleted
     "isolation.level": "read_committed",
-    "fetch.max.bytes": 16 << 20,
+    "fetch.max.bytes": 16 << 20,  # Kafka exceeds this and the next limit for a single larger record
     "fetch.message.max.bytes": MAX_ROUTED_RECORD_BYTES,
     "queued.max.messages.kbytes": 32_768,  # bounds the memory of a reader under back-pressure
 }

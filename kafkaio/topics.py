@@ -22,6 +22,11 @@ from confluent_kafka.cimpl import NewTopic
 
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, MIN_IN_SYNC, KafkaTopic, KafkaTopics
+from contracts.record_sizes import (
+    RECORD_LIMIT,
+    packet_limit,
+    sized_for,
+)
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio.clients import START_TIMEOUT, new_admin
 from kafkaio.connection import Kafka, resolve
@@ -35,6 +40,7 @@ _TOPIC_APPEARS = 3.0  # seconds until every broker knows a new topic
 _PAUSE = 0.1
 _SINGLE_LOOKUPS = 8  # for more topics, one listing of the whole cluster is cheaper than a request each
 _SETTING_REMEDY = f"change or leave out that setting with --topic-config or {OVERRIDES_VARIABLE}"
+_SIZE_REMEDY = "the cluster must allow records of the packet limit plus 2 MiB; lower NETTY_MAX_PAYLOAD_SIZE"
 _REMEDIES = {
     KafkaError.INVALID_CONFIG: _SETTING_REMEDY,
     KafkaError.POLICY_VIOLATION: _SETTING_REMEDY,
@@ -75,6 +81,19 @@ def partition_counts(kafka: Kafka, topics: Iterable[str]) -> dict[str, int]:
     return {topic: len(requests.require(topic).partitions) for topic in topics}
 
 
+def list_topics(kafka: Kafka) -> list[str]:
+    """The names of all topics; raises `KafkaNotReadyError`."""
+    return _Requests(kafka, START_TIMEOUT).names()
+
+
+def topic_setting(kafka: Kafka, topics: Collection[str], name: str) -> dict[str, str]:
+    """One setting of each topic that exists and may be described; raises `KafkaNotReadyError`."""
+    return {
+        topic: str(entry.value)
+        for topic, entry in _Requests(kafka, START_TIMEOUT).setting(topics, name).items()
+    }
+
+
 def create_topics(
     kafka: Kafka,
     topics: Iterable[KafkaTopic],
@@ -91,7 +110,8 @@ def create_topics(
     Args:
         kafka: The cluster.
         topics: Topics of one prefix.
-        replication: Replicas of each partition; None copies these and `min.insync.replicas` from `like`.
+        replication: Replicas of each partition; None copies these, `min.insync.replicas` and a raised packet
+            limit from `like`.
         like: An existing topic; by default `<prefix>.msg.all`.
         overrides: By default those of `SLUICEMQ_TOPIC_CONFIG`.
         seconds: How long to keep trying.
@@ -115,6 +135,9 @@ def create_topics(
         in_sync = requests.setting([like], MIN_IN_SYNC).get(like)
         if in_sync and ConfigSource(in_sync.source) is ConfigSource.DYNAMIC_TOPIC_CONFIG:
             inherited[MIN_IN_SYNC] = str(in_sync.value)
+        if limit := requests.setting([like], RECORD_LIMIT).get(like):
+            packet_bytes = packet_limit(int(str(limit.value)))
+            wanted = {name: sized_for(topic, packet_bytes) for name, topic in wanted.items()}
     new = [overrides.apply(replace(topic, config=inherited | topic.config)) for topic in wanted.values()]
     requests.create(new, replication)
 
@@ -169,6 +192,9 @@ class _Requests:
             time.sleep(_PAUSE)
         return found
 
+    def names(self) -> list[str]:
+        return list(self._metadata(None))
+
     def missing(self, topics: Collection[str]) -> list[str]:
         if len(topics) > _SINGLE_LOOKUPS:
             present = self._metadata(None)
@@ -205,8 +231,9 @@ class _Requests:
                 except KafkaException as error:
                     code, reason = error.args[0].code(), error.args[0].str()
                     if code in _REMEDIES:
+                        remedy = _SIZE_REMEDY if RECORD_LIMIT in reason else _REMEDIES[code]
                         raise TopicRejectedError(
-                            f"Kafka did not create the topic {name} ({reason}): {_REMEDIES[code]}"
+                            f"Kafka did not create the topic {name} ({reason}): {remedy}"
                         ) from None
                     if code != KafkaError.TOPIC_ALREADY_EXISTS:
                         raise

@@ -10,10 +10,16 @@ from contextlib import contextmanager, suppress
 
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
+from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+    record_bytes,
+)
 from kafkaio.clients import new_transactional_producer
 from kafkaio.connection import Kafka
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking
+from kafkaio.record_limits import record_limit
 
 log = logging.getLogger(__name__)
 
@@ -25,8 +31,9 @@ _ABORT = 2.0  # seconds; if this is too short, the next producer with the same i
 class Transaction:
     """An open transaction."""
 
-    def __init__(self, producer: Producer) -> None:
-        self._producer = producer
+    def __init__(self, producer: Producer, kafka: Kafka | None = None) -> None:
+        """Args: `kafka` is asked whether a topic allows records above the default size; None: no topic does."""
+        self._producer, self._kafka = producer, kafka
 
     def produce(
         self,
@@ -38,21 +45,23 @@ class Transaction:
         on_delivery: OnDelivery | None = None,
     ) -> None:
         """Add a record. An oversize record is logged and dropped, because it would fail every retry (I10)."""
-        try:
-            produce_blocking(
-                self._producer,
-                topic,
-                value,
-                key,
-                headers=headers,
-                partition=partition,
-                on_delivery=on_delivery,
-                timeout=_WRITE,
-            )
-        except KafkaException as error:
-            if error.args[0].code() != KafkaError.MSG_SIZE_TOO_LARGE:
-                raise
+        headers = list(headers)
+        size = record_bytes(key, value, headers)
+        if size > MAX_ROUTED_RECORD_BYTES and (
+            self._kafka is None or size > min(LARGEST_RECORD_BYTES, record_limit(self._kafka, topic))
+        ):
             log.warning("Dropped a record for %s: it is too large for Kafka", topic)
+            return
+        produce_blocking(
+            self._producer,
+            topic,
+            value,
+            key,
+            headers=headers,
+            partition=partition,
+            on_delivery=on_delivery,
+            timeout=_WRITE,
+        )
 
     def flush(self) -> None:
         """Wait for the delivery reports of all records so far; raises `KafkaNotReadyError` on timeout."""
@@ -84,7 +93,7 @@ class Transaction:
 
 
 @contextmanager
-def transaction(producer: Producer) -> Iterator[Transaction]:
+def transaction(producer: Producer, kafka: Kafka | None = None) -> Iterator[Transaction]:
     """Commit when the block ends; abort if it raises.
 
     Raises:
@@ -92,7 +101,7 @@ def transaction(producer: Producer) -> Iterator[Transaction]:
     """
     producer.begin_transaction()
     try:
-        yield Transaction(producer)
+        yield Transaction(producer, kafka)
         producer.commit_transaction(_WRITE)
     except BaseException:
         try:

@@ -37,6 +37,7 @@ from routing.pipeline import route
 from routing.planning import QueryPlan
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
+from routing.size_guard import size_limits
 from routing.supervision import Supervisor
 from routing.transforms.routed import Backlog
 from telemetry.logs import configure_logs
@@ -186,6 +187,7 @@ def start_query(
         plan.exact_guard,
         hooks,
         Backlog(generation.resumed, generation.offsets or {}) if generation.resumed else None,
+        size_limits(settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard),
     )
     checkpoint = GenerationFolder(settings.checkpoint).checkpoint(generation)
     # As a URI: a cluster's default file system may be another than the one that is mounted here.

@@ -8,9 +8,13 @@ from typing import Protocol
 from pyspark.sql import DataFrame
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from contracts.topics import Shape
+from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
-from routing.transforms.publishes import read_publishes
+from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import Backlog, address_records
 from routing.transforms.targets import join_routes
 
@@ -40,6 +44,7 @@ def route(
     exact_guard: bool = False,
     hooks: Hooking | None = None,
     backlog: Backlog | None = None,
+    limits: SizeLimits = DEFAULT_LIMITS,
 ) -> DataFrame:
     """Route messages to the nodes and persistent clients that want them.
 
@@ -53,18 +58,23 @@ def route(
         exact_guard: Whether to measure each record wholly before it is written (see `read_publishes`).
         hooks: A user's own transformations and rules; with None the plan has no trace of them.
         backlog: Limits older messages to the Kafka topics that lack them.
+        limits: Larger records are dropped.
 
     Returns:
         topic, key, value, headers: what Spark's Kafka sink takes. One row for each (message, filter, target) whose kind
         takes the message's QoS, and for a probe one for each partition of the subscription table.
     """
     if hooks is None:
-        candidates = explode_candidates(read_publishes(publishes, exact_guard), shapes)
+        candidates = explode_candidates(read_publishes(publishes, exact_guard, limit=limits.routed), shapes)
         return address_records(
             join_routes(candidates, routes), topics, generation, quarantine, backlog=backlog
         )
-    candidates = explode_candidates(hooks.publishes(publishes, exact_guard), shapes)
+    hooked = hooks.publishes(publishes, exact_guard)
+    if limits.routed < LARGEST_RECORD_BYTES:  # hooks apply only that limit
+        hooked = hooked.where(has_room(exact_guard, limits.routed))
+    candidates = explode_candidates(hooked, shapes)
     targets = join_routes(candidates, routes, hooks.kafka_topics)
-    return address_records(
+    records = address_records(
         targets, topics, generation, quarantine, hooks.makes_more, hooks.kafka_topics, backlog
     )
+    return drop_oversize(records, limits.rule_topics)

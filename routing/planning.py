@@ -24,6 +24,8 @@ from routing.target_watch import TargetWatch
 
 REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""
+STALE_RECORDS = 10_000
+"""New subscription records that justify a new table early. Publishes start to wait at about 17,000 matching routes."""
 
 _log = logging.getLogger(__name__)
 
@@ -70,6 +72,8 @@ class Planner:
         self._metrics = metrics
         self._survey = partial(survey_table, kafka, topics, snapshot_dir)
         self._source = RouteLog(kafka, topics.publishes)
+        self._subscriptions = RouteLog(kafka, topics.subscriptions)
+        self._surveyed_records = 0
         self._quarantine = folder.quarantine()
         self._exact_guard = False
         self._refresh_at = 0.0
@@ -114,6 +118,13 @@ class Planner:
         has_returned = bool(plan.missing & self.targets.existing)
         return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
 
+    def is_table_stale(self) -> bool:
+        """Whether many subscriptions have changed since the last plan; False if Kafka does not answer."""
+        try:
+            return sum(self._subscriptions.ends().values()) - self._surveyed_records >= STALE_RECORDS
+        except RouteTableError:
+            return False
+
     def has_new_shapes(self, plan: QueryPlan) -> bool:
         """Whether filters have shapes that the plan lacks; False if Kafka does not answer."""
         try:
@@ -140,6 +151,7 @@ class Planner:
     def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
         survey = self._survey()
         self._metrics.surveyed(survey)
+        self._surveyed_records = sum(survey.versions.values())
         starts = self._source.starts()
         applications = {name for name in survey.topics if name.startswith(self._topics.application_prefix)}
         suspects = self._quarantine | applications

@@ -8,7 +8,10 @@ from collections.abc import Mapping
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from kafkaio import Kafka
 from kafkaio.connection import resolve
 from kafkaio.spark import spark_options
@@ -79,7 +82,7 @@ def sink_options(bootstrap: Kafka) -> dict[str, str]:
         "kafka.linger.ms": "0",
         "kafka.batch.size": str(128 << 10),
         # Larger than any record that the plan lets through (I11).
-        "kafka.max.request.size": str(MAX_ROUTED_RECORD_BYTES),
+        "kafka.max.request.size": str(LARGEST_RECORD_BYTES),
         # How long one record for a missing Kafka topic may hold up a whole partition (I11).
         "kafka.max.block.ms": "10000",
         # Never given up, and so never overtaken: the producer would go on with the next record, consumers take what is

@@ -1,6 +1,7 @@
 """Keeps one query running, and replaces it when it is outdated or has failed.
 
 a real-time query's time is up         → the next generation takes over (generations.py)
+many subscriptions have changed        → the same, early
 a rollover fails                       → the running generation continues; retry later
 new filter shapes, without rollovers   → restart
 a target topic fails or returns (I11)  → roll over or restart with a new plan (planning.py)
@@ -33,7 +34,7 @@ from routing.failures import Failure
 from routing.generations import GenerationFolder
 from routing.metrics import RouterMetrics
 from routing.passage import Passage
-from routing.planning import Planner, QueryPlan
+from routing.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.routes.kafka import RouteLog
 
 MAX_FAILURES = 5
@@ -48,6 +49,8 @@ RETRY_SECONDS = 10.0
 """The longest wait before a postponed or failed rollover is tried again."""
 SHAPES_SECONDS = 5.0
 """How often a query without rollovers is checked for new shapes."""
+REST_FACTOR = 5
+"""After a rollover, an early one waits this many times its duration, so that subscription churn costs bounded CPU."""
 WATCH_SECONDS = 0.5
 """How often the query is polled."""
 
@@ -81,6 +84,7 @@ class Supervisor:
     _stopping: threading.Event = field(default_factory=threading.Event)
     _announced: bool = False
     _failures: int = 0
+    _stale_check_at: float = 0.0
     _known_topics: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -158,7 +162,7 @@ class Supervisor:
                 self.started()
             self.chronicle.enter(RUNNING)
             is_outdated = self._planner.is_outdated(self.plan)
-            if time.monotonic() < (retry_at if is_outdated else due_at):
+            if time.monotonic() < (retry_at if is_outdated else due_at) and not self._is_table_stale():
                 continue
             if self.rollover_seconds is None:
                 progress = query.lastProgress
@@ -176,6 +180,12 @@ class Supervisor:
             due_at = time.monotonic() + interval
         return True
 
+    def _is_table_stale(self) -> bool:
+        if self.rollover_seconds is None or time.monotonic() < self._stale_check_at:
+            return False
+        self._stale_check_at = time.monotonic() + REFRESH_SECONDS
+        return self._planner.is_table_stale()
+
     def _roll_over(self, query: StreamingQuery, is_urgent: bool) -> StreamingQuery | None:
         """Let the next generation take over; None if `query` has to continue."""
         began_at = time.monotonic()
@@ -192,7 +202,11 @@ class Supervisor:
             )
             self.chronicle.rollover_failed(failure.summary)
             self._planner.avoid(failure)
-        self.metrics.rolled_over(None if successor is None else time.monotonic() - began_at)
+        seconds = time.monotonic() - began_at
+        self._stale_check_at = time.monotonic() + (
+            RETRY_SECONDS if successor is None else REST_FACTOR * seconds
+        )
+        self.metrics.rolled_over(None if successor is None else seconds)
         self.chronicle.rollover_ended(None if successor is None else self.plan.generation.offsets)
         return successor
 

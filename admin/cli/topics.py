@@ -25,8 +25,11 @@ from admin.topic_audit import ADVISORY, DEFAULT_PARTITIONS, TopicAudit, shared_t
 from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.record_sizes import (
+    LARGEST_PACKET_BYTES,
+)
 from kafkaio.ordering import read_rules
 
 app = typer.Typer(
@@ -54,6 +57,15 @@ ReplicationFactor = Annotated[
     int | None,
     typer.Option(min=1, help="Replicas that every partition needs.", show_default="that of tbmq.msg.all"),
 ]
+MaxPacketSize = Annotated[
+    int,
+    typer.Option(
+        min=256,
+        max=LARGEST_PACKET_BYTES,
+        envvar="NETTY_MAX_PAYLOAD_SIZE",
+        help="The largest MQTT packet, in bytes, that the topics must allow. A higher limit is kept.",
+    ),
+]
 
 _REPAIR_HINT = "`sluicemq topics repair` corrects settings and replication."
 
@@ -79,6 +91,7 @@ def create(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
     ordering_rule: OrderingRule = None,
+    max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
 ) -> None:
     """Create the topics that are missing, and leave the others unchanged.
 
@@ -91,10 +104,10 @@ def create(
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
-        created += administration.create(topics, replication_factor or AUTOMATIC)
+        created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
         tell(*([f"Created {name}" for name in created] or ["All topics were there already."]))
         tell(_rules_line(administration, names))
-        differences = _audit(administration, names, replication_factor).differences(topics)
+        differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
     if differences:
         _print(differences)
         tell(f"Warning: existing topics differ. {_REPAIR_HINT}")
@@ -117,6 +130,7 @@ def check(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
     ordering_rule: OrderingRule = None,
+    max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
 ) -> None:
     """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
@@ -124,7 +138,7 @@ def check(
     counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
-        audit = _audit(administration, names, replication_factor)
+        audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
             tell(_rules_line(administration, names, rules))
     if differences := audit.differences(topics):
@@ -142,6 +156,7 @@ def repair(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes without making them.")] = False,
+    max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
 ) -> None:
     """Correct the settings of all topics under the prefix and add missing replicas, while the cluster runs.
 
@@ -149,7 +164,7 @@ def repair(
     """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
-        audit = _audit(administration, names, replication_factor)
+        audit = _audit(administration, names, replication_factor, max_packet_size)
         obstacles = {
             one: obstacle(audit, one) for one in audit.differences(shared_topics(names, audit.found))
         }
@@ -215,10 +230,14 @@ def _node_topics(names: KafkaTopics, nodes: list[str] | None) -> list[KafkaTopic
         raise UsageError(f"{error}.") from error
 
 
-def _audit(administration: TopicAdministration, names: KafkaTopics, replication: int | None) -> TopicAudit:
+def _audit(
+    administration: TopicAdministration, names: KafkaTopics, replication: int | None, packet_bytes: int
+) -> TopicAudit:
     """Read the topics, and print the warnings about the cluster."""
     admin = administration.admin
-    audit = TopicAudit(names, administration.states(names), administration.overrides, replication)
+    audit = TopicAudit(
+        names, administration.states(names), administration.overrides, replication, packet_bytes
+    )
     for warning in audit.warnings(len(admin.brokers()), admin.auto_creates_topics()):
         tell(f"Warning: {warning}")
     return audit

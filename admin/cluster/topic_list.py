@@ -7,7 +7,12 @@ from dataclasses import dataclass
 
 from admin.cluster.kafka import KafkaObserver
 from admin.kafka_topics import Difference, compare
-from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from contracts.kafka_topics import MAX_PACKET_BYTES, KafkaTopic, KafkaTopics
+from contracts.record_sizes import (
+    RECORD_LIMIT,
+    packet_limit,
+    sized_for,
+)
 from kafkaio.topics import configured_overrides
 
 
@@ -64,9 +69,11 @@ class TopicList:
     def describe(self, names: Collection[str], nodes: Collection[str]) -> list[TopicInfo]:
         """These Kafka topics, in this order."""
         present = self._kafka.partitions(f"{self._names.prefix}.")
-        wanted = self._wanted({name: len(found) for name, found in present.items()}, nodes)
         there = [name for name in names if name in present]
-        configs = self._kafka.configs(there)
+        publishes = self._names.publishes
+        configs = self._kafka.configs(sorted(present.keys() & {*there, publishes}))
+        packet_bytes = packet_limit(_number(configs.get(publishes, {}).get(RECORD_LIMIT)) or 0)
+        wanted = self._wanted({name: len(found) for name, found in present.items()}, nodes, packet_bytes)
         numbers = {name: [one["partition_index"] for one in present[name]] for name in there}
         sizes = self._kafka.sizes(numbers)
         bounds = self._kafka.bounds((name, number) for name in there for number in numbers[name])
@@ -110,7 +117,9 @@ class TopicList:
                     names.disconnects("n")[:-1])  # fmt: skip
         return "node" if name.startswith(of_nodes) else "other"
 
-    def _wanted(self, present: Mapping[str, int], nodes: Collection[str]) -> dict[str, KafkaTopic]:
+    def _wanted(
+        self, present: Mapping[str, int], nodes: Collection[str], packet_bytes: int = MAX_PACKET_BYTES
+    ) -> dict[str, KafkaTopic]:
         """What must be there. How many partitions was chosen once; those that go together must have as many."""
         names = self._names
         counts = [
@@ -123,6 +132,7 @@ class TopicList:
         found = names.shared(*counts)
         for node in nodes:
             found += names.of_node(node)
+        found = [sized_for(topic, packet_bytes) for topic in found]
         return {topic.name: topic for topic in map(configured_overrides().apply, found)}
 
 

@@ -36,8 +36,11 @@ from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
 from contracts.archive import ArchiveFormat
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.record_sizes import (
+    LARGEST_PACKET_BYTES,
+)
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
@@ -254,7 +257,13 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
     def reached_by(connection: KafkaConnection) -> StackKafka:
         is_embedded = options.kafka is None
         return StackKafka(
-            connection, topics, overrides, is_embedded, options.default_partitions, options.ordering_rules
+            connection,
+            topics,
+            overrides,
+            is_embedded,
+            options.default_partitions,
+            options.ordering_rules,
+            _max_packet_size(options),
         )
 
     if options.kafka:
@@ -269,6 +278,12 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
         require_free(LOOPBACK, port)
     broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap)
     return broker, reached_by(KafkaConnection(broker.bootstrap))
+
+
+def _max_packet_size(options: StackOptions) -> int:
+    """The gateways' packet limit. They report an invalid value themselves."""
+    given = {**os.environ, **options.gateway_settings}.get("NETTY_MAX_PAYLOAD_SIZE", "")
+    return int(given) if given.isdecimal() and int(given) <= LARGEST_PACKET_BYTES else MAX_PACKET_BYTES
 
 
 def _administration(options: StackOptions, data: DataFolder) -> Administration | None:

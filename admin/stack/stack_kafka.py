@@ -14,12 +14,18 @@ from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, shared_topics
 from admin.topic_ordering import establish_rules
 from admin.topic_repair import apply_settings
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopics
 from contracts.ordering import OrderingRules
+from contracts.record_sizes import (
+    RECORD_LIMIT,
+    SEGMENT_LIMIT,
+    required_record_bytes,
+)
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.connection import CONFIG_VARIABLE
 from kafkaio.preflight import check_access
+from kafkaio.record_limits import check_packet_limit
 from kafkaio.topics import check_cleanup_policies, topics_command
 
 
@@ -35,6 +41,7 @@ class StackKafka:
     """Of `tbmq.msg.all`, if it does not exist and no count is required."""
     ordering_rules: OrderingRules | None = None
     """What the cluster must have; None accepts what it has."""
+    max_packet_size: int = MAX_PACKET_BYTES
 
     def attach(self, part: Part) -> Part:
         """The part with the topic prefix, the overrides and the path of the client properties; never their content."""
@@ -87,16 +94,17 @@ class StackKafka:
             wanted = shared_topics(self.topics, found, count)
             wanted += [topic for node in nodes for topic in self.topics.of_node(node)]
             establish_rules(administration, self.topics, self.ordering_rules)
-            administration.create(wanted)
-            audit = TopicAudit(self.topics, found, self.overrides)
+            administration.create(wanted, packet_bytes=self.max_packet_size)
+            audit = TopicAudit(self.topics, found, self.overrides, max_packet_size=self.max_packet_size)
             differences = audit.differences(topic for topic in wanted if topic.name in found)
             if self.is_embedded:
-                # Nobody else administers this broker, so data of earlier versions gets its segment sizes here.
+                # Nobody else administers this broker, so its size limits are brought up to date here.
                 apply_settings(
                     admin, [one for one in differences if _is_automatic(audit, one.topic, one.setting)]
                 )
                 return count
             check_cleanup_policies(self.connection, self.topics)
+            check_packet_limit(self.connection, self.topics, self.max_packet_size)
             if differences:
                 command = topics_command("repair", self.connection, self.topics.prefix)
                 on_event(
@@ -108,8 +116,12 @@ class StackKafka:
 
 
 def _is_automatic(audit: TopicAudit, topic: str, setting: str) -> bool:
-    is_unset = setting not in audit.found[topic].config
-    return setting in audit.overrides.of(topic) or (setting == "segment.bytes" and is_unset)
+    if setting in audit.overrides.of(topic):
+        return True
+    if setting not in (RECORD_LIMIT, SEGMENT_LIMIT):
+        return False
+    size = audit.found[topic].config.get(setting)
+    return size is None or int(size) < required_record_bytes(topic, audit.packet_bytes)
 
 
 def bind_data_folder(data: DataFolder, cluster_id: str | None, prefix: str) -> None:

@@ -17,6 +17,9 @@ from contracts.kafka_topics import (
     parse_topic_properties,
     validate_node,
 )
+from contracts.record_sizes import (
+    LARGEST_PACKET_BYTES,
+)
 from edge.gateway.access.settings import AccessSettings
 from edge.gateway.applications.client_types import ClientTypes
 from edge.gateway.environment import env
@@ -53,9 +56,11 @@ class GatewayConfig(AccessSettings, ListenerSettings, MqttSettings, TopicSetting
     """First part of all Kafka topic names."""
     max_packet_size: Annotated[
         int,
-        Field(ge=256, le=MAX_PACKET_BYTES, validation_alias=env("NETTY_MAX_PAYLOAD_SIZE", "max_packet_size")),
-    ] = 65_536
-    """Largest packet taken, in bytes; announced to MQTT 5 clients. At most 1 MiB (what the Kafka topics take)."""
+        Field(
+            ge=256, le=LARGEST_PACKET_BYTES, validation_alias=env("NETTY_MAX_PAYLOAD_SIZE", "max_packet_size")
+        ),
+    ] = MAX_PACKET_BYTES
+    """Largest packet accepted, in bytes; announced to MQTT 5 clients. Above 1 MiB, the Kafka topics must allow it."""
     max_in_flight: Annotated[
         int, Field(ge=1, le=65_535, validation_alias=env("MQTT_MAX_IN_FLIGHT_MSGS", "max_in_flight"))
     ] = 1_000

@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 
 from contracts import retained_record
-from contracts.publish_record import MAX_ROUTES_BYTES
-from edge.gateway.fresh_routes import FreshRoutes
+from contracts.record_sizes import room_for_routes
+from edge.gateway.fresh_routes import SMALL_HEADER_BYTES, FreshRoutes, RoutesTooLargeError
 from edge.gateway.shares.view import ShareView
 from kafkaio.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
+_BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next
 
 Header = tuple[str, bytes]
-
-
-class RoutesTooLargeError(Exception):
-    """More fresh routes match than a record can carry; until the router's table has some of them, it must wait."""
-
 
 _Answer = tuple[list[Header | RoutesTooLargeError | None], Header]
 
@@ -44,8 +40,10 @@ class FreshHeaders:
         """The same as of the last answer."""
         self._loop = asyncio.get_running_loop()
 
-    def of(self, messages: Sequence[tuple[str, int]]) -> list[Header | RoutesTooLargeError | None]:
-        """The `routes` header of each (topic, QoS): of all subscriptions that were acknowledged before the call.
+    def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | RoutesTooLargeError | None]:
+        """The `routes` header of each (topic, QoS, record size), with all subscriptions acknowledged before the call.
+
+        An error stands for a message that has to wait.
 
         Raises:
             KafkaException: Kafka does not answer.
@@ -56,7 +54,7 @@ class FreshHeaders:
         self._view.catch_up()
         answer: Future[_Answer] = Future()
         self._loop.call_soon_threadsafe(
-            _answer, answer, lambda: ([self._header(*one) for one in messages], self._read_header())
+            _answer, answer, lambda: (list(self._headers(messages)), self._read_header())
         )
         try:
             headers, self.subscriptions_read = answer.result(_STEP)
@@ -68,9 +66,20 @@ class FreshHeaders:
         """Let go of Kafka, when the thread has ended."""
         self._view.close()
 
-    def _header(self, topic: str, qos: int) -> Header | RoutesTooLargeError | None:
-        header = self._fresh.header(topic, qos)
-        return RoutesTooLargeError() if header and len(header[1]) > MAX_ROUTES_BYTES else header
+    def _headers(
+        self, messages: Sequence[tuple[str, int, int]]
+    ) -> Iterator[Header | RoutesTooLargeError | None]:
+        left = _BATCH_BYTES
+        for topic, qos, size in messages:
+            try:
+                header = self._fresh.header(
+                    topic, qos, min(room_for_routes(size), max(left, SMALL_HEADER_BYTES))
+                )
+            except RoutesTooLargeError as error:
+                yield error
+            else:
+                left -= len(header[1]) if header else 0
+                yield header
 
 
 def _answer(

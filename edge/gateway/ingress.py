@@ -15,20 +15,26 @@ from functools import partial
 from typing import NamedTuple
 
 from contracts.headers import Headers
+from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.ordering import BY_RECORD_KEY
 from contracts.publish_record import (
-    MAX_ROUTES_BYTES,
     QOS_HEADERS,
     RETAIN_HEADERS,
     MessageProperties,
     packet_id_header,
     property_headers,
 )
+from contracts.record_sizes import (
+    ENVELOPE_BYTES,
+    record_bytes,
+    room_for_routes,
+)
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import will_header
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
-from edge.gateway.fresh_routes import FreshRoutes
+from edge.gateway.fresh_routes import FreshRoutes, RoutesTooLargeError
+from edge.gateway.postponed import PostponedPublishes
 from edge.gateway.retained.writing import RetainedWriter
 from edge.gateway.tracing.tracer import Tracer
 from edge.mqtt.packets import Publish
@@ -46,6 +52,7 @@ _OVERHEAD = 512  # bytes that a waiting publish costs beside its payload
 _CLIENT_SHARE = (
     16  # a client may hold this part of what all may hold: many slow publishers, or few quick ones
 )
+_FEW_HEADERS = 1_000  # their names and framing fit in ENVELOPE_BYTES beside the longest client id and topic
 _STALL = 1.0  # seconds that Kafka may take nothing before QoS 0 gives way, so that clients are read (and pinged) again
 
 
@@ -84,6 +91,7 @@ class Ingress:
         self, topic: str, appender: Appender, fresh: FreshRoutes, counters: Counters, max_held_bytes: int,
         *, check_payload_format: bool = False,
         partition: Callable[[bytes], int] = lambda _topic: BY_RECORD_KEY,
+        max_packet_size: int = MAX_PACKET_BYTES,
     ) -> None:  # fmt: skip
         """Args: `check_payload_format` has messages refused that say that they are UTF-8 text, and are not."""
         self._topic = topic
@@ -95,7 +103,10 @@ class Ingress:
         self._max_held = max_held_bytes
         self._checks_format = check_payload_format
         self._max_client = max_held_bytes // _CLIENT_SHARE
+        self._max_record = max(max_packet_size, MAX_PACKET_BYTES) + ENVELOPE_BYTES
         self._held = 0
+        # A retry passes the barrier again, where a gateway that has stalled finds out before it appends (I5).
+        self._postponed = PostponedPublishes(fresh, lambda held: self._enter(held))
         self._paused: set[Connection] = set()
         self._ready: deque[Held] = deque()
         self._is_full = False
@@ -115,8 +126,8 @@ class Ingress:
 
     @property
     def held_bytes(self) -> int:
-        """Bytes of publishes that wait for Kafka."""
-        return self._held
+        """Bytes of publishes that wait for Kafka or for the router."""
+        return self._held + self._postponed.bytes
 
     def submit(self, connection: Connection, packet: Publish, detour: Detour | None = None) -> None:
         """Take a publish; it is confirmed to the connection's core once Kafka has it."""
@@ -167,10 +178,13 @@ class Ingress:
             self._append_ready()
 
     def _append_ready(self) -> None:
-        ready = self._ready
+        ready, postponed = self._ready, self._postponed.queues
         self._is_full = False
         while ready:
             held = ready[0]
+            if postponed and held.connection in postponed:
+                self._resume_or_postpone(ready.popleft())
+                continue
             is_will = held.packet is held.connection.will
             if held.connection.is_given_up and (held.packet.packet_id or is_will):
                 ready.popleft()  # The client sends it again, wherever it is now; here it might come twice (I5).
@@ -183,16 +197,40 @@ class Ingress:
                 self._is_full = True
                 self._appender.when_room(self._append_ready)
                 return
+            except RoutesTooLargeError as error:
+                self._postpone(held, error.room)
             except KafkaException as error:
                 self._refuse(held, error.args[0])
                 self._settle(held)
             ready.popleft()
+
+    def _resume_or_postpone(self, held: Held) -> None:
+        if queue := self._postponed.resume(held):
+            self._held += sum(one.size for one in queue)
+            self._ready.extendleft(reversed(queue))
+        else:
+            self._postpone(held)
+
+    def _postpone(self, held: Held, room: int = 0) -> None:
+        if self._postponed.bytes < self._max_held:
+            self._postponed.add(held, room)
+            self._held -= held.size  # they have their own budget, so that they pause no other client
+            self._resume_paused()
+            return
+        if held.packet is held.connection.will:
+            held.connection.is_will_left = True
+        else:
+            self._refuse(
+                held, "MQTT_MAX_HELD_BYTES of publishes already wait for the router; check that it runs"
+            )
+        self._settle(held)
 
     def _append(self, held: Held) -> None:
         packet = held.packet
         headers = [*held.connection.headers, QOS_HEADERS[packet.qos], RETAIN_HEADERS[packet.retain]]
         if packet.properties is not NO_PROPERTIES:
             headers += property_headers(message_properties(packet.properties))
+            self._check_size(held, headers)
         if (
             packet.retain and held.detour is None and self.retaining is not None
         ):  # [MQTT-3.3.1-5], and without it not [MQTT-3.3.1-8]
@@ -212,14 +250,26 @@ class Ingress:
                 detour.partition,
             )
             return
-        if header := self._fresh.header(packet.topic, packet.qos):
-            if len(header[1]) > MAX_ROUTES_BYTES:
-                raise KafkaException(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
+        try:
+            header = self._fresh.header(packet.topic, packet.qos)
+        except RoutesTooLargeError:  # only now is the record worth measuring
+            room = room_for_routes(record_bytes(packet.topic.encode(), packet.payload, headers))
+            header = self._fresh.header(packet.topic, packet.qos, room)
+        if header:
             headers.append(header)
         key = packet.topic.encode()
         self._append_record(
             self._topic, packet.payload, key, headers, partial(self._durable, held), self._partition(key)
         )
+
+    def _check_size(self, held: Held, headers: Headers) -> None:
+        """Reject a publish whose user properties, which are larger as headers, outgrow the envelope."""
+        packet = held.packet
+        if (
+            len(headers) > _FEW_HEADERS
+            and record_bytes(packet.topic.encode(), packet.payload, headers) > self._max_record
+        ):
+            raise KafkaException(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE, "too many user properties"))
 
     def _durable(self, held: Held, error: KafkaError | None, message: Message) -> None:
         if self.tracer is not None:
@@ -247,7 +297,7 @@ class Ingress:
                 self.confirmed(held.connection, held.packet.packet_id)
         self._settle(held)
 
-    def _refuse(self, held: Held, error: KafkaError) -> None:
+    def _refuse(self, held: Held, error: KafkaError | str) -> None:
         # Kafka will never take this record: say so, rather than acknowledge and lose it.
         log.warning(
             "publish of %s on %r refused: %s", held.connection.client_id, held.packet.topic[:80], error,
@@ -266,12 +316,16 @@ class Ingress:
         connection.held_bytes -= size
         if connection.settled is not None and not connection.held_bytes:
             connection.settled()
-        if self._paused and self._held < self._max_held // 2:
+        if self._paused:
+            self._resume_paused()
+        if held.packet.packet_id:
+            self._confirm(connection)
+
+    def _resume_paused(self) -> None:
+        if self._held < self._max_held // 2:
             for paused in [c for c in self._paused if c.held_bytes <= self._max_client // 2]:
                 self._paused.discard(paused)
                 paused.resume_reading()
-        if held.packet.packet_id:
-            self._confirm(connection)
 
     def _confirm(self, connection: Connection) -> None:
         # Partitions settle in any order; the acknowledgements go out in that of the publishes

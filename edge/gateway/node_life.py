@@ -7,6 +7,9 @@ from collections.abc import Callable
 
 from contracts.kafka_topics import parse_topic_properties
 from contracts.ordering import TopicPartitioner
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from edge.gateway.config import GatewayConfig
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
@@ -20,6 +23,7 @@ from edge.gateway.source_marks import SourceMarks
 from kafkaio.appender import Appender
 from kafkaio.destinations import Destinations
 from kafkaio.ordering import read_rules
+from kafkaio.record_limits import check_packet_limit
 from kafkaio.topics import partition_counts
 
 
@@ -37,6 +41,7 @@ class NodeLife:
         self.config, self.counters = config, counters
         self.node, self.kafka, self.topics = config.node, config.connection, config.topics
         prepare_kafka(self.kafka, self.topics, self.node)
+        check_packet_limit(self.kafka, self.topics, config.max_packet_size)
         required = [*essential_topics(self.topics, self.node), self.topics.traces, self.topics.states]
         if config.historical_interval:
             required.append(self.topics.historical)
@@ -54,7 +59,8 @@ class NodeLife:
         """How its consumer groups call it."""
         self.session_timeout_ms = round(config.session_timeout * 1_000)
         self.application_properties = parse_topic_properties(config.application_topic_properties)
-        self.appender = Appender(self.kafka, on_fatal)
+        # Whatever its own packet limit, it copies retained messages that other gateways have accepted.
+        self.appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
         self.destinations = Destinations(self.kafka)
         self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
         self.fresh = FreshRoutes()

@@ -45,6 +45,7 @@ class WayIn:
             config.max_held_bytes,
             check_payload_format=config.check_payload_format,
             partition=life.partitioner.for_producer,
+            max_packet_size=config.max_packet_size,
         )
         self.barrier: LogBarrier[Held] = LogBarrier(
             life.kafka, topics.subscriptions, life.tables, tail, self._release

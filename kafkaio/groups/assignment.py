@@ -101,6 +101,7 @@ class Assignment(Generic[State]):
             {n: found[n] for n, slot in self._slots.items() if slot.is_fetching and n in found},
             {n: slot.loaded[1] for n, slot in self._slots.items() if slot.loaded},
             self._consumer.consumer_group_metadata(),
+            self._spec.kafka,
         )
 
     def pause(self) -> None:

@@ -97,12 +97,13 @@ class GroupBatch(Generic[State]):
         records: Mapping[int, Sequence[Message]],
         producers: Mapping[int, Producer],
         group: object,
+        kafka: Kafka | None = None,
     ) -> None:
         self.states, self.records = states, records
         self.changed = set(records)
         """The partitions to reload if the batch fails. A role adds any other whose state it changes."""
         self.progressed_at = time.monotonic()
-        self._producers, self._group = producers, group
+        self._producers, self._group, self._kafka = producers, group, kafka
 
     @contextmanager
     def transaction(self, writer: int, offsets: Sequence[TopicPartition] = ()) -> Iterator[Transaction]:
@@ -111,7 +112,7 @@ class GroupBatch(Generic[State]):
         It may cover other partitions too: a transaction costs about the same whatever it contains.
         """
         self.changed.update([writer], (offset.partition for offset in offsets))
-        with transaction(self._producers[writer]) as opened:
+        with transaction(self._producers[writer], self._kafka) as opened:
             yield opened
             if offsets:
                 opened.send_offsets(offsets, self._group)

@@ -10,6 +10,9 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from routing.columns.headers import HEADERS_DDL
 from routing.errors import HooksError
 from routing.hooks.analysis import lenient, said_of
@@ -63,7 +66,7 @@ class Hooks:
         Raises:
             HooksError: A hook cannot be applied, or has what no hook may have.
         """
-        found = read_publishes(records, exact_guard, ["timestamp"])
+        found = read_publishes(records, exact_guard, ["timestamp"], LARGEST_RECORD_BYTES)
         with lenient(records.sparkSession):
             lookups = {one.name: load_lookup(records, one) for one in self.configuration.lookups}
             for transformation in self.configuration.transformations:

@@ -13,6 +13,9 @@ from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody 
 
 from contracts import headers as h
 from contracts.publish_record import ROUTES_DDL
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from contracts.topics import MAX_TOPIC_BYTES
 from routing.columns.candidates import is_unlisted
 from routing.columns.header_values import header_number, header_text, header_value, user_properties
@@ -89,7 +92,7 @@ def as_publishes(messages: DataFrame, changed: Collection[str], exact_guard: boo
         others = with_properties(source["headers"], F.col("user_properties"))
         columns["headers"] = F.when(passes_by, source["headers"]).otherwise(others)
     found = messages.where(kept).select(*(column.alias(name) for name, column in columns.items()))
-    return found.where(has_room(exact_guard)) if changed else found
+    return found.where(has_room(exact_guard, LARGEST_RECORD_BYTES)) if changed else found
 
 
 def is_topic(topic: Column) -> Column:

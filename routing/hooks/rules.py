@@ -15,6 +15,9 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts.publish_record import ROUTES_DDL
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from contracts.route_table import KAFKA
 from contracts.routed_record import RULE_STRIDE, RULES
 from routing.errors import HooksError
@@ -45,7 +48,9 @@ def apply_rules(messages: DataFrame, rules: Sequence[Rule], exact_guard: bool) -
     made = [_made(messages, rule) for rule in rules]
     rows = messages.select(F.explode(F.array(itself, *made)).alias("row")).where(F.col("row").isNotNull())
     is_made = F.col("partition") >= RULES
-    kept = ~is_made | (F.coalesce(is_topic(F.col("topic")), F.lit(False)) & has_room(exact_guard))
+    kept = ~is_made | (
+        F.coalesce(is_topic(F.col("topic")), F.lit(False)) & has_room(exact_guard, LARGEST_RECORD_BYTES)
+    )
     publishes = rows.select("row.*").where(kept)
     if not any(rule.kafka_topic for rule in rules):
         return publishes.drop("way")

@@ -6,8 +6,9 @@ from collections.abc import Iterable
 
 from pyspark.sql import DataFrame
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from kafkaio import Kafka
+from kafkaio.record_limits import record_limit
 from kafkaio.topics import create_topics
 from routing.routes.kafka import RouteLog
 
@@ -27,11 +28,12 @@ def create_missing(bootstrap: Kafka, wanted: Iterable[str], source: KafkaTopics,
         KafkaNotReadyError: Kafka rejects one.
     """
     existing = RouteLog(bootstrap, source.subscriptions).existing_topics()
+    limit = record_limit(bootstrap, source.persisted)
     new = []
     for name in sorted(set(wanted) - existing):
         original = source.prefix + name.removeprefix(into.prefix)
         partitions = RouteLog(bootstrap, original).partitions() if original in existing else 1
-        config = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(_KEPT_MS)}
+        config = {"max.message.bytes": str(limit), "retention.ms": str(_KEPT_MS)}
         new.append(KafkaTopic(name, partitions, config))
     # A replay from an archive needs no tbmq.msg.all, but always the subscriptions.
     create_topics(bootstrap, new, like=source.subscriptions)

@@ -14,6 +14,9 @@ from pathlib import Path
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from kafkaio import Kafka, KafkaConnection
 from kafkaio.preflight import check_access
 from routing.moments import EARLIEST, LATEST, Moment
@@ -21,6 +24,7 @@ from routing.pipeline import route
 from routing.replay.records import read_archive, read_range
 from routing.replay.table import ChosenTable, Rows, assume, choose_table
 from routing.routes.kafka import RouteLog
+from routing.size_guard import SizeLimits
 from routing.transforms.explained import explain_clients, explain_targets
 from routing.transforms.in_band import drop_in_band
 from routing.transforms.messages import without_probes
@@ -87,7 +91,9 @@ class Replay:
             in_band: Whether in-band routes count (`replayed`).
         """
         given = replayed(records, table.assumed, in_band)
-        return route(given, table.routes, table.shapes, into, GENERATION)
+        return route(
+            given, table.routes, table.shapes, into, GENERATION, limits=SizeLimits(LARGEST_RECORD_BYTES)
+        )
 
     def explain(self, records: DataFrame, table: ChosenTable, in_band: bool = True) -> DataFrame:
         """Who would get each message, and why (routing.transforms.explained.explain_clients)."""

@@ -20,6 +20,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from kafkaio.record_limits import record_limit
 from routing.errors import ReplayError
 from routing.moments import Moment
 from routing.pipeline import route
@@ -30,6 +31,7 @@ from routing.replay.replay import GENERATION, replayed
 from routing.replay.table import choose_table, shapes_of_routes
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
+from routing.size_guard import SizeLimits
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"
 _WATCH_SECONDS = 0.5
@@ -123,10 +125,11 @@ def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[
     source, into = KafkaTopics(request.source), KafkaTopics(request.into)
     routes = spark.read.parquet(place.routes)
     shapes = shapes_of_routes(routes)
+    limits = SizeLimits(record_limit(request.kafka, source.persisted))
 
     def routed(records: DataFrame) -> DataFrame:
         given = replayed(records, request.assumptions.filters, request.in_band)
-        return route(given, routes, shapes, into, GENERATION)
+        return route(given, routes, shapes, into, GENERATION, limits=limits)
 
     if request.archive is not None:
         archive = read_archive(spark, request.archive, Moment.parse(request.start), Moment.parse(request.end))

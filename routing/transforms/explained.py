@@ -8,6 +8,9 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts import headers as h
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from contracts.route_table import NODE, NODE0
 from contracts.topics import Shape
 from routing.columns.header_values import header_number, header_text
@@ -32,7 +35,9 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
         routes: The route table (contracts.route_table).
         shapes: The shapes to look for.
     """
-    found = join_routes(explode_candidates(read_publishes(records), shapes), routes)
+    found = join_routes(
+        explode_candidates(read_publishes(records, limit=LARGEST_RECORD_BYTES), shapes), routes
+    )
     headers = F.col("headers")
     message = ["partition", "offset", "topic", "publisher", "published_qos"]
     named = found.select(

@@ -8,6 +8,9 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES
+from contracts.record_sizes import (
+    LARGEST_RECORD_BYTES,
+)
 from contracts.topics import MAX_TOPIC_BYTES
 from routing.columns.headers import header_bytes, in_band_routes, known_headers, publisher_headers
 
@@ -15,7 +18,12 @@ _OVERHEAD_BYTES = 4096
 """For Kafka's own framing of a batch and a record, the id and a probe's answer; a few hundred bytes in truth."""
 
 
-def read_publishes(records: DataFrame, exact_guard: bool = False, kept: Sequence[str] = ()) -> DataFrame:
+def read_publishes(
+    records: DataFrame,
+    exact_guard: bool = False,
+    kept: Sequence[str] = (),
+    limit: int = MAX_ROUTED_RECORD_BYTES,
+) -> DataFrame:
     """Take records apart: key, value, headers, partition, offset → topic, value, headers, partition, offset, hits.
 
     One row in, at most one row out. Dropped: a null, empty or malformed key, which is no topic; a record that could not
@@ -28,6 +36,7 @@ def read_publishes(records: DataFrame, exact_guard: bool = False, kept: Sequence
             `tbmq.msg.all` with the settings of the contracts is never too large; only compression by a foreign
             producer can make it so.
         kept: Columns of the source that stay as well.
+        limit: The largest record that the destination topics accept, in bytes.
     """
     topic = F.col("key").cast("string")
     value = F.coalesce(F.col("value"), F.lit(b""))
@@ -41,7 +50,7 @@ def read_publishes(records: DataFrame, exact_guard: bool = False, kept: Sequence
             "offset",
             *kept,
         )
-        .where(is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES) & has_room(exact_guard))
+        .where(is_topic & (F.octet_length("key") <= MAX_TOPIC_BYTES) & has_room(exact_guard, limit))
         .select(
             topic.alias("topic"),
             "value",
@@ -54,10 +63,10 @@ def read_publishes(records: DataFrame, exact_guard: bool = False, kept: Sequence
     )
 
 
-def has_room(exact_guard: bool) -> Column:
+def has_room(exact_guard: bool, limit: int = MAX_ROUTED_RECORD_BYTES) -> Column:
     """Whether a row (value, headers) still fits Kafka with all that routing adds to it (I11)."""
     # The topic's header, the filter's header, and a client id as the key, each as long as a topic may be.
-    room = MAX_ROUTED_RECORD_BYTES - 3 * MAX_TOPIC_BYTES - _OVERHEAD_BYTES
+    room = min(limit, LARGEST_RECORD_BYTES) - 3 * MAX_TOPIC_BYTES - _OVERHEAD_BYTES
     taken = F.octet_length("value").cast("bigint")
     if exact_guard:
         taken = taken + header_bytes(F.col("headers"))

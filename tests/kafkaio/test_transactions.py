@@ -53,11 +53,11 @@ def test_a_call_that_never_returns_is_abandoned_and_its_records_are_purged(produ
 
 
 def test_a_full_queue_is_waited_for_and_an_oversize_record_is_dropped(producer):
-    producer.produce.side_effect = [BufferError, None, error(KafkaError.MSG_SIZE_TOO_LARGE)]
+    producer.produce.side_effect = [BufferError, None]
     with transaction(producer) as opened:
         opened.produce("out", b"", b"waits")
-        opened.produce("out", b"", b"oversize")
-    assert calls(producer) == ["begin", "produce", "poll", "produce", "produce", "commit"]
+        opened.produce("out", bytes(4 << 20), b"oversize")
+    assert calls(producer) == ["begin", "produce", "poll", "produce", "commit"]
 
 
 def test_a_queue_that_stays_full_aborts(producer, monkeypatch):

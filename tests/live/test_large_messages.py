@@ -2,33 +2,25 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
-from dataclasses import replace
-
 import pytest
 
-from admin.demo.client import ConnectionLostError
-from admin.stack import gateway
-from admin.stack.embedded import Stack
-from admin.stack.gateway import MqttAddress, gateway_part
-from admin.stack.ports import LOOPBACK, free_ports
-from admin.stack.supervisor import Supervisor
-from edge.mqtt.packets import Publish, Subscribe, Subscription
+from admin.stack.gateway import MqttAddress
+from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
+from tests.live.device import device
 from tests.live.peers import V3_1_1, V5, within
 from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.live
 
-LIMIT = 65_536
-"""Of a gateway that is not told otherwise."""
+LIMIT = 1 << 20
+"""The default."""
 
 
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.parametrize("version", [V5, V3_1_1])
-@pytest.mark.parametrize("length", [LIMIT, 1_048_000, 1_048_577, 3 << 20])
+@pytest.mark.parametrize("length", [LIMIT, 3 << 20])
 async def test_beyond_the_limit(
     connect: Connecting,
     gw1: MqttAddress,
@@ -62,26 +54,6 @@ async def test_exactly_the_limit(
     assert len((await subscriber.take())[0].payload) == LIMIT - head
 
 
-@pytest.mark.parametrize("letter", ["x", "€"])
-async def test_long_topics(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, letter: str
-) -> None:
-    """M09 (a), (b): the limit is in bytes; what fits a packet arrives, the longest topic there can be does not."""
-    name = topic + letter * ((LIMIT - 100) // len(letter.encode()))
-    subscriber, publisher = await connect(gw2), await connect(gw1)
-    await subscriber.subscribe(name, qos=1)
-    await publisher.publish(name, "x")
-    assert [message.topic for message in await subscriber.take()] == [name]
-    with pytest.raises(ConnectionLostError):
-        await publisher.publish("x" * 65_535, "x")
-    async with raw_connection(gw1, 5) as raw:
-        raw.send(Publish("x" * 65_535, b"x", 1, packet_id=1))
-        assert (await raw.until_end())[2:3] in (b"", b"\x95")
-    async with raw_connection(gw1, 5) as raw:
-        raw.send(Subscribe(1, (Subscription("x" * 65_535, 1),)))
-        assert (await raw.until_end())[2:3] in (b"", b"\x95")
-
-
 async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress) -> None:
     """M09 (c): a topic of 60,000 empty levels, `#`, and a filter of 2,000 levels; others are served meanwhile."""
     everything, deep, publisher, other = [await connect(gw) for gw in (gw2, gw2, gw1, gw1)]
@@ -98,25 +70,12 @@ async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddre
         peer.client.drop()
 
 
-@pytest.fixture(scope="module")
-def large_gateway(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[MqttAddress]:
-    """A third gateway, which takes packets of 1 MiB."""
-    [port] = free_ports(1)
-    address = MqttAddress(f"large-{os.getpid()}", LOOPBACK, port)
-    part = gateway_part(address, stack.kafka)
-    environment = {**part.environment, "NETTY_MAX_PAYLOAD_SIZE": str(1 << 20)}
-    with Supervisor(tmp_path_factory.mktemp("large")) as supervisor:
-        supervisor.start(replace(part, environment=environment))
-        supervisor.wait_for(address.node, gateway.LISTENING, gateway.SECONDS_TO_START)
-        yield address
-
-
-async def test_the_largest_that_a_gateway_can_be_told_to_take(
-    connect: Connecting, large_gateway: MqttAddress, gw2: MqttAddress, topic: str
+async def test_a_mebibyte_at_each_qos(
+    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """P12: a mebibyte goes through Kafka, the router and Kafka, whatever the envelope adds."""
-    subscriber, publisher = await connect(gw2), await connect(large_gateway)
-    same = await connect(large_gateway)
+    subscriber, publisher = await connect(gw2), await connect(gw1)
+    same = await connect(gw1)
     for peer in (subscriber, same):
         await peer.subscribe(f"{topic}/#")
     payload = bytes((1 << 20) - 100)
@@ -131,10 +90,10 @@ async def test_the_largest_that_a_gateway_can_be_told_to_take(
 
 @pytest.mark.parametrize("name", ["x" * 65_535, "\u20ac" * 21_845, "/" * 65_535], ids=lambda name: name[0])
 async def test_the_longest_topics_there_are(
-    connect: Connecting, large_gateway: MqttAddress, gw2: MqttAddress, name: str
+    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, name: str
 ) -> None:
     """Case M09: 65,535 bytes, as a topic and as a filter, go all the way; others are served meanwhile."""
-    publisher, exact, everything = [await connect(large_gateway) for _ in range(3)]
+    publisher, exact, everything = [await connect(gw1) for _ in range(3)]
     other = await connect(gw2)
     await exact.subscribe(name, qos=1)
     await everything.subscribe("#", qos=1)
@@ -145,3 +104,21 @@ async def test_the_longest_topics_there_are(
         pass
     for peer in (publisher, exact, everything):
         peer.client.drop()
+
+
+@pytest.mark.parametrize("kind", ["device", "app"])
+async def test_a_mebibyte_is_delayed_retained_and_queued(connect, gw1, gw2, topic, client_id, kind):
+    payload = "x" * (LIMIT - 200)
+    async with device(gw2, kind + client_id) as offline:
+        await offline.subscribe(topic, 1)
+        await offline.leave()
+    member, publisher = await connect(gw2), await connect(gw1)
+    await member.subscribe(f"$share/g/{topic}", qos=1)
+    await publisher.publish(f"$delayed/0/{topic}", payload, retain=True)
+    assert await member.payloads() == [payload]
+    async with device(gw2, kind + client_id) as back:
+        assert await back.take(1) == [payload]
+        await back.unsubscribe(topic)
+    await publisher.subscribe(topic)
+    assert await publisher.payloads() == [payload]
+    await publisher.publish(topic, retain=True)

@@ -71,3 +71,20 @@ def test_a_stalled_query_is_restarted(tmp_path):
     supervisor = supervisor_of(start, tmp_path, None)
     supervisor.run()
     assert (len(queries), supervisor.chronicle.last_failure) == (2, "stalled")
+
+
+def test_many_new_subscriptions_bring_the_rollover_forward(cluster, tmp_path, monkeypatch):
+    monkeypatch.setattr("routing.supervision.Passage", lambda *_: MagicMock(passed=lambda *_: {0: 500}))
+    monkeypatch.setattr("routing.supervision.REFRESH_SECONDS", 0)
+    started_at = []
+
+    def poll(_seconds):
+        cluster.end += 1_000
+        return len(started_at) == 2 or cluster.end > 20_000
+
+    def start(_plan):
+        started_at.append(cluster.end)
+        return MagicMock(awaitTermination=poll)
+
+    supervisor_of(start, tmp_path, 3_600).run()
+    assert started_at == [1_000, 10_000]

@@ -8,6 +8,9 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator
 
+RETRY_MS = 1_000
+"""How long postponed messages wait; pending routes are pruned that often."""
+
 
 class Agenda:
     """The messages of one partition that are to come, by due time, then in the log's order."""
@@ -15,6 +18,8 @@ class Agenda:
     def __init__(self) -> None:
         self._places: dict[bytes, tuple[int, int]] = {}  # key -> (offset, bytes)
         self._heap: list[tuple[int, int, bytes]] = []
+        self._postponed: dict[bytes, list[tuple[int, int, bytes]]] = {}  # heap entries, by publisher
+        self._retry_at_ms = 0
 
     def __len__(self) -> int:
         return len(self._places)
@@ -37,9 +42,28 @@ class Agenda:
     def take_due(self, now_ms: int, most: int, most_bytes: int) -> list[tuple[bytes, int]]:
         """The (key, offset) of what is due, the longest overdue first: so many at most, until they fill the bytes.
 
-        They still count; `remove` those that were published, and `put` back those that were not.
+        They still count; `remove` those that were published, and `postpone` the others.
         """
         return list(self._due(now_ms, most, most_bytes))
+
+    def postpone(self, key: bytes, due_ms: int, publisher: bytes, now_ms: int) -> None:
+        """Set a message from `take_due` aside. It keeps its due time, and so its place in the order."""
+        if not self._postponed:
+            self._retry_at_ms = now_ms + RETRY_MS
+        self._postponed.setdefault(publisher, []).append((due_ms, self._places[key][0], key))
+
+    def is_blocked(self, publisher: bytes) -> bool:
+        """Whether a publisher has a postponed message, which its later ones must not overtake (I3)."""
+        return publisher in self._postponed
+
+    def retry_postponed(self, now_ms: int) -> None:
+        """Make postponed messages due again, once they have waited and all other due ones had their turn."""
+        due_ms = self.next_due_ms
+        if now_ms >= self._retry_at_ms and (due_ms is None or due_ms > now_ms):
+            for entries in self._postponed.values():
+                for entry in entries:
+                    heapq.heappush(self._heap, entry)
+            self._postponed.clear()
 
     def _due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[tuple[bytes, int]]:
         while most > 0 and most_bytes > 0 and (due_ms := self.next_due_ms) is not None and due_ms <= now_ms:

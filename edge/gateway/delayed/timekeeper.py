@@ -10,24 +10,26 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
 from contracts import delayed_record, publish_record
+from contracts import headers as h
 from contracts.errors import RecordError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.ordering import TopicPartitioner
+from contracts.record_sizes import record_bytes
 from contracts.wall_clock import epoch_ms
 from edge.gateway.counters import Counters
 from edge.gateway.delayed.partition import DelayedPartition
-from edge.gateway.fresh_headers import FreshHeaders, RoutesTooLargeError
+from edge.gateway.fresh_headers import FreshHeaders
+from edge.gateway.fresh_routes import RoutesTooLargeError
 from edge.gateway.publications import Publication, publish
 from kafkaio import Kafka, Message
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
+from kafkaio.records import record_headers
 
 PORTION = 500  # messages published in one transaction …
 PORTION_BYTES = 8 << 20  # … and their bytes, which are in memory meanwhile
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
-_POSTPONED_MS = 1_000  # for what can't carry its routes: the router's table is read about that often
 
 
 @dataclass(frozen=True)
@@ -100,26 +102,32 @@ class Timekeeper(Role[DelayedPartition]):
         for number, partition in batch.states.items():
             for record in batch.records.get(number, ()):
                 partition.take(record)
-            if due := partition.agenda.take_due(epoch_ms(), PORTION, PORTION_BYTES):
+            now_ms = epoch_ms()
+            if due := partition.agenda.take_due(now_ms, PORTION, PORTION_BYTES):
                 batch.changed.add(number)
                 self._publish(batch, partition, due)
+            partition.agenda.retry_postponed(now_ms)
 
     def _publish(
         self, batch: GroupBatch[DelayedPartition], partition: DelayedPartition, due: list[tuple[bytes, int]]
     ) -> None:
         records = self._reader.at(self._topics.delayed, partition.number, [offset for _, offset in due])
         messages = [records[offset] for _, offset in due if offset in records]
-        wanted = [_topic_and_qos(message) for message in messages]
+        wanted = [
+            (*_topic_and_qos(one), record_bytes(one.key() or b"", one.value(), record_headers(one)))
+            for one in messages
+        ]
         headers = self._headers.of(wanted)
         now_ms = epoch_ms()
         gone = [key for key, offset in due if offset not in records]
         published: list[bytes] = []
         publications: list[Publication] = []
-        for message, (topic, _), routes in zip(messages, wanted, headers, strict=True):
+        for message, (topic, _, _), routes in zip(messages, wanted, headers, strict=True):
             key, value = message.key() or b"", message.value() or b""
-            if isinstance(routes, RoutesTooLargeError):
-                _, offset = position_of(message)
-                partition.agenda.put(key, now_ms + _POSTPONED_MS, offset, len(value))
+            publisher = h.first(record_headers(message), h.CLIENT_ID) or b""
+            if isinstance(routes, RoutesTooLargeError) or partition.agenda.is_blocked(publisher):
+                due_ms = delayed_record.decode_due(record_headers(message))
+                partition.agenda.postpone(key, due_ms, publisher, now_ms)
                 continue
             found = delayed_record.published_headers(record_headers(message), now_ms, self._setting.node)
             publications.append(Publication(topic.encode(), value, found, routes))

@@ -33,7 +33,7 @@ from edge.gateway.counters import Counters
 from edge.gateway.limits.longest import Longest
 from edge.gateway.sessions.ownership import Process
 from edge.gateway.sessions.seat import Phase, Seat
-from edge.gateway.sessions.will_publishing import will_of
+from edge.gateway.sessions.will_publishing import is_oversize, will_of
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.packets import Connect, Publish
@@ -244,10 +244,15 @@ class Clients:
         self._asking[seat.id] = self._loop.time()
         if self._sweeper is None:
             self._sweeper = self._loop.call_later(_SWEEP, self._sweep)
+        will = will_of(connection)
+        if will is not None and is_oversize(will):
+            log.warning("Rejected client %r: the properties of its will are too large", seat.client_id[:80])
+            connection.refuse(ReasonCode.PACKET_TOO_LARGE)
+            return
         request = ConnectRequested(
             self._node, self._boot, seat.id, seat.clean_start, seat.expiry, connection.core.version,
             seat.client_type, epoch_ms(), seat.warning, connection.user_name, connection.host,
-            connection.keep_alive, will_of(connection),
+            connection.keep_alive, will,
         )  # fmt: skip
         self._around.send(seat.client_id, request)
 

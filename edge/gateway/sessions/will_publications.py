@@ -8,23 +8,27 @@ said from when on. The router reads committed records alone.
 from __future__ import annotations
 
 import logging
+import uuid
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from contracts import delayed_record, retained_record
 from contracts import headers as h
-from contracts import retained_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
+from contracts.record_sizes import record_bytes
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import WILL
-from edge.gateway.fresh_headers import FreshHeaders, RoutesTooLargeError
+from edge.gateway.fresh_headers import FreshHeaders
+from edge.gateway.fresh_routes import RoutesTooLargeError
 from edge.gateway.publications import Publication, publish, retain
 from edge.gateway.sessions.effects import PublishWill
 from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
+from kafkaio.topics import partition_count
 from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
@@ -39,6 +43,8 @@ class Prepared:
     publications: list[Publication]
     there: list[Message]
     """Those in `tbmq.msg.all` that their gateways had published, and may not have retained."""
+    postponed: list[Publication]
+    """Those whose routes do not fit yet. They become delayed messages, which the scheduler retries."""
 
 
 class WillPublications:
@@ -70,27 +76,33 @@ class WillPublications:
             KafkaException, KafkaNotReadyError: Kafka does not answer.
         """
         there = self._published(wills)
-        missing = [effect for effect in wills if effect.kept.connection.encode() not in there]
-        asked = [(effect.kept.will.topic, effect.kept.will.qos) for effect in missing]
+        missing = [effect.kept for effect in wills if effect.kept.connection.encode() not in there]
         now_ms = epoch_ms()
-        publications: list[Publication] = []
+        records = [
+            Publication(
+                kept.will.topic.encode(), kept.will.payload, kept.will.published(kept.connection, now_ms)
+            )
+            for kept in missing
+        ]
+        asked = [
+            (kept.will.topic, kept.will.qos, record_bytes(record.topic, record.value, record.headers))
+            for kept, record in zip(missing, records, strict=True)
+        ]
         found = [None] * len(asked) if self._fresh_headers is None else self._fresh_headers.of(asked)
-        for effect, routes in zip(missing, found, strict=True):
-            kept = effect.kept
-            headers = kept.will.published(kept.connection, now_ms)
-            if isinstance(routes, RoutesTooLargeError):  # as for any publish
-                log.warning(
-                    "the will of %r on %r is refused", effect.client_id[:80], kept.will.topic[:80],
-                    extra={"client": effect.client_id, "topic": kept.will.topic},
-                )  # fmt: skip
-                continue
-            publications.append(Publication(kept.will.topic.encode(), kept.will.payload, headers, routes))
+        prepared = Prepared([], [message for message in there.values() if _is_retained(message)], [])
+        for record, routes in zip(records, found, strict=True):
+            if isinstance(routes, RoutesTooLargeError):
+                prepared.postponed.append(record)
+            else:
+                prepared.publications.append(replace(record, routes=routes))
         if wills:
-            log.info("%d wills of lost connections are published, of %d", len(publications), len(wills))
-        return Prepared(publications, [message for message in there.values() if _is_retained(message)])
+            log.info("%d wills of lost connections are published, of %d", len(records), len(wills))
+        return prepared
 
     def write(self, transaction: Transaction, prepared: Prepared) -> None:
         """Add the prepared records to a transaction."""
+        if prepared.postponed:
+            self._postpone(transaction, prepared.postponed)
         headers = self._fresh_headers
         read = retained_record.subscriptions_header({}) if headers is None else headers.subscriptions_read
         publish(transaction, self._topics, self._partitioner, prepared.publications, read)
@@ -98,6 +110,15 @@ class WillPublications:
             published = [one for one in record_headers(message) if one[0] != h.ROUTES]
             will = Publication(message.key() or b"", message.value() or b"", published)
             retain(transaction, self._topics, will, read, position_of(message))
+
+    def _postpone(self, transaction: Transaction, wills: Sequence[Publication]) -> None:
+        topic, due = self._topics.delayed, delayed_record.due_header(epoch_ms())
+        partitioner = TopicPartitioner(self._partitioner.rules, partition_count(self._kafka, topic))
+        for will in wills:
+            key = delayed_record.encode_key(will.topic.decode(), uuid.uuid4().hex)
+            transaction.produce(
+                topic, will.value, key, [*will.headers, due], partitioner.partition(will.topic)
+            )
 
     def _published(self, wills: Sequence[PublishWill]) -> dict[bytes, Message]:
         """By connection, of those whose gateway was about to publish their will: the will that is there."""

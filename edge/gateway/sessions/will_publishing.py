@@ -9,7 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
+from contracts.record_sizes import (
+    ENVELOPE_BYTES,
+    record_bytes,
+)
 from contracts.session_event import SessionEvent, WillBegun
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
@@ -67,3 +72,8 @@ def will_of(connection: Connection) -> Will | None:
     properties = property_headers(replace(message_properties(will.properties), published_at_ms=None))
     headers = (*connection.headers, QOS_HEADERS[will.qos], RETAIN_HEADERS[will.retain], *properties)
     return Will(will.topic, will.payload, headers, will.properties.will_delay_interval or 0)
+
+
+def is_oversize(will: Will) -> bool:
+    """Whether a will is too large for the session topics, which do not grow with the packet limit."""
+    return record_bytes(will.topic.encode(), will.payload, will.headers) > MAX_PACKET_BYTES + ENVELOPE_BYTES

@@ -288,15 +288,6 @@ async def test_fresh_routes_are_matched_at_the_barrier_and_stand_last(setting: S
     ]
 
 
-async def test_more_fresh_routes_than_fit_refuse_the_publish(setting: Setting) -> None:
-    for offset in range(300):
-        setting.fresh.add(0, offset, "+/" + "x" * 1000 if offset == 0 else "#", f"gw{offset}" + "n" * 900)
-    setting.publish(1, topic="a")
-    setting.release()
-    assert setting.connection.confirmed == [(1, ReasonCode.QUOTA_EXCEEDED)]
-    assert not setting.kafka.appended
-
-
 async def test_reading_pauses_over_a_clients_share_and_goes_on_when_it_is_settled() -> None:
     setting = Setting(max_held=16 * 4096)  # a client's share is 4,096 bytes
     for packet_id in range(1, 9):

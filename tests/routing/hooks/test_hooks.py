@@ -26,6 +26,7 @@ from contracts.topics import Shape, matches
 from routing.hooks.hooks import Hooks
 from routing.hooks.messages import matching_hits
 from routing.pipeline import route
+from routing.size_guard import SizeLimits
 from tests.routing import rows
 
 TOPICS = KafkaTopics("p")
@@ -324,3 +325,14 @@ def test_no_hooks_no_trace(spark: SparkSession, tmp_path: Path) -> None:
     ruled = plan(hooks(spark, tmp_path, rule("SELECT 'x' AS topic FROM messages")))
     assert ruled.count("Generate explode") == without.count("Generate explode") + 1
     assert ruled.count("Scan ExistingRDD") == without.count("Scan ExistingRDD")  # one source, read once
+
+
+def test_each_kafka_topic_gets_what_its_size_limit_allows(spark, tmp_path):
+    hooked = hooks(
+        spark, tmp_path, rule("SELECT topic, payload FROM messages", more='kafka_topic = "alarms"')
+    )
+    records = publishes(spark, {"value": bytes(4 << 20)}, {})
+    limits = SizeLimits(5 << 20, {"alarms": 1 << 20})
+    found = route(records, rows.routes(spark, ("#", "n1")), [ALL], TOPICS, 1, (), True, hooked, limits=limits)
+    sizes = found.selectExpr("topic = 'alarms'", "length(value)").collect()
+    assert sorted(sizes) == [(False, 1), (False, 4 << 20), (True, 1)]
