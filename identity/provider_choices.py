@@ -14,8 +14,8 @@ from typing import Any, get_args
 
 from pydantic import SecretStr
 
+from configuration.sections.authentication import ProviderSettings
 from identity.errors import InvalidError, NotThereError
-from identity.setting_values import ProviderSettings
 from identity.settings import PROVIDERS, SETTINGS, CredentialsLookup, settings_of
 
 

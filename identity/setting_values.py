@@ -1,4 +1,4 @@
-"""Values that settings of authentication are made of: secrets from files, URLs, JSON, lists.
+"""Checks of authentication settings: secrets from files, URLs, names and rules.
 
 The errors say what to write instead. None shows what was written, which may be a secret in the wrong place.
 """
@@ -6,57 +6,15 @@ The errors say what to write instead. None shows what was written, which may be 
 from __future__ import annotations
 
 import ipaddress
-import json
 from collections.abc import Collection
 from pathlib import Path
-from typing import Annotated, Any
 from urllib.parse import urlsplit
 
-from pydantic import BeforeValidator, SecretStr
-from pydantic_settings import BaseSettings, NoDecode, SettingsConfigDict
+from pydantic import SecretStr
 
+from contracts.text_files import TextFileError, read_text
 from identity.answers import Rules
 from identity.rules import check_rules
-
-
-class ProviderSettings(BaseSettings):
-    """Settings from the environment whose errors never show a value."""
-
-    model_config = SettingsConfigDict(
-        frozen=True,
-        extra="forbid",
-        hide_input_in_errors=True,
-        # What is said of a setting here, whoever edits it elsewhere is told, too.
-        use_attribute_docstrings=True,
-    )
-
-
-def _split(value: Any) -> Any:
-    if not isinstance(value, str):
-        return value
-    return tuple(part.strip() for part in value.split(",") if part.strip())
-
-
-Names = Annotated[tuple[str, ...], NoDecode, BeforeValidator(_split)]
-"""A list with commas."""
-
-
-def _decode(value: Any) -> Any:
-    if not isinstance(value, str):
-        return value
-    try:
-        return json.loads(value)
-    except (ValueError, RecursionError):
-        raise ValueError("this is no JSON") from None
-
-
-# NoDecode: what is no JSON is to end in an error of the same kind as all others, and without the text.
-Texts = Annotated[dict[str, str], NoDecode, BeforeValidator(_decode)]
-"""A JSON object whose values are texts."""
-JsonObject = Annotated[dict[str, Any], NoDecode, BeforeValidator(_decode)]
-"""A JSON object."""
-Patterns = Annotated[tuple[str, ...] | None, NoDecode, BeforeValidator(_decode)]
-"""A JSON list of patterns; an empty one allows nothing, no setting everything."""
 
 
 def known_names(names: tuple[str, ...], known: Collection[str]) -> tuple[str, ...]:
@@ -95,10 +53,9 @@ def secret_of(name: str, value: SecretStr | None, file: Path | None) -> SecretSt
 def text_of(name: str, file: Path) -> str:
     """The text of a file that a setting names; ValueError where it cannot be read."""
     try:
-        return file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is no UTF-8"
-        raise ValueError(f"the file that {name} names, {file}, cannot be read: {why}") from None
+        return read_text(file)
+    except TextFileError as error:
+        raise ValueError(f"{name}: {error}") from None
 
 
 def check_url(url: str, allow_plaintext: bool) -> None:

@@ -1,21 +1,19 @@
-"""Which authentication providers there are, in what order, and each one's settings: from the environment.
+"""Builds the authentication providers from their settings.
 
-What it leaves open, the database may say (`identity.stored_providers`).
-
-The settings of a provider are read, and must be right, only where it is enabled. What is wrong is told in one sentence
-that names the variables, and never shows a value.
+The environment and the configuration file override the database (`identity.stored_providers`). Only the settings of
+enabled providers are validated. Errors name the setting and never show its value.
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
-from pydantic import Field, ValidationError, field_validator
-from pydantic_settings import SettingsConfigDict
+from pydantic import ValidationError, field_validator
 
+from configuration.model import Section, describe_errors
+from configuration.sections.authentication import AuthSection, BasicSection, ProviderSettings, X509Section
 from identity.basic import BasicLookup, BasicProvider
 from identity.chain import Chain, Provider
 from identity.credentials import ScramLookup, X509Lookup
@@ -25,31 +23,23 @@ from identity.providers.http_settings import HttpSettings
 from identity.providers.jwt_settings import JwtSettings
 from identity.providers.scram_settings import ScramSettings
 from identity.providers.x509 import X509Provider
-from identity.setting_values import Names, ProviderSettings, known_names
+from identity.setting_values import known_names
 
 
 class CredentialsLookup(BasicLookup, X509Lookup, ScramLookup, Protocol):
     """What providers ask of the database, as `identity.stored_credentials` answers it."""
 
 
-_Settings = TypeVar("_Settings", bound=ProviderSettings)
+_Settings = TypeVar("_Settings", bound=Section)
 
 PROVIDERS = ("basic", "x509", "jwt", "http", "scram")
 """What can be enabled."""
 ENVIRONMENT, DATABASE, NONE = "environment", "database", "none"
-"""Where an order may come from; `NONE`: nobody says anything, so everybody is let in."""
-_ALL = "SLUICEMQ_AUTH_"
-_NO_VARIABLE = "="
-"""No variable's name can begin so."""
+"""Sources of the order. `ENVIRONMENT` includes the configuration file; with `NONE` every client is accepted."""
 
 
-class OrderSettings(ProviderSettings):
-    """The order of providers, `SLUICEMQ_AUTH_PROVIDERS`."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_")
-
-    providers: Names = ()
-    """The enabled providers in the order in which they are asked; none: everybody is let in, as a DEVICE."""
+class OrderSettings(AuthSection):
+    """The enabled providers."""
 
     @field_validator("providers")
     @classmethod
@@ -57,28 +47,16 @@ class OrderSettings(ProviderSettings):
         return known_names(names, PROVIDERS)
 
 
-class BasicSettings(ProviderSettings):
-    """How passwords are checked, `SLUICEMQ_AUTH_BASIC_…`."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_BASIC_")
-
-    threads: Annotated[int, Field(ge=1, le=64)] = 4
-    """How many are checked at a time; each takes a processor and 19 MiB."""
-    hide_unknown: bool = True
-    """Whether a client that is not known takes as long as one with a wrong password."""
+class BasicSettings(BasicSection):
+    """Password authentication."""
 
     def provider(self, lookup: BasicLookup) -> BasicInThreads:
         """The provider that is configured so."""
         return BasicInThreads(BasicProvider(lookup, hide_unknown=self.hide_unknown), threads=self.threads)
 
 
-class X509Settings(ProviderSettings):
-    """How clients are known by their certificates, `SLUICEMQ_AUTH_X509_…`."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_X509_")
-
-    client_id_is_name: bool = False
-    """Whether a client's id must be the common name of its own certificate."""
+class X509Settings(X509Section):
+    """Authentication by client certificate."""
 
     def provider(self, lookup: X509Lookup) -> X509Provider:
         """The provider that is configured so."""
@@ -180,32 +158,13 @@ def settings_of(
 def _loaded(
     settings: type[_Settings], stored: Mapping[str, Any], *, with_environment: bool = True
 ) -> _Settings:
-    prefix = str(settings.model_config["env_prefix"])
-    if with_environment:
-        if settings is not OrderSettings:
-            _check_names(prefix, settings, os.environ)
-        given = {name.upper() for name in os.environ}
-        stored = {name: value for name, value in stored.items() if prefix + name.upper() not in given}
     try:
-        # The type checker does not know that settings take this.
-        return settings(_env_prefix=None if with_environment else _NO_VARIABLE, **stored)  # type: ignore[call-arg]
+        return settings.from_values({**stored, **(settings.configured() if with_environment else {})})
     except ValidationError as error:
-        shown = prefix if with_environment else prefix.removeprefix(_ALL).lower()
-        wrong = "; ".join(
-            f"{shown}{_setting(each['loc'], with_environment)}: {each['msg']}"
-            for each in error.errors(include_input=False, include_url=False)
-        )
-        raise InvalidError(f"a setting of authentication is wrong: {wrong}") from None
-
-
-def _setting(location: tuple[int | str, ...], is_variable: bool) -> str:
-    name = "_".join(map(str, location[:1])) or "…"
-    return name.upper() if is_variable else name
-
-
-def _check_names(prefix: str, settings: type[ProviderSettings], environment: Mapping[str, str]) -> None:
-    """A misspelt setting would leave something unchecked in silence."""
-    known = {prefix + name.upper() for name in settings.model_fields}
-    for name in environment:
-        if name.upper().startswith(prefix) and name.upper() not in known:
-            raise InvalidError(f"there is no setting {name}: its provider has {', '.join(sorted(known))}")
+        provider = settings.table.removeprefix("auth.")
+        if with_environment:
+            names = {name: setting.written_as() for name, setting in settings.settings().items()}
+            names[""] = f"[{settings.table}] or {settings.model_config['env_prefix']}…"
+        else:
+            names = {name: f"{provider}_{name}" for name in settings.model_fields} | {"": provider}
+        raise InvalidError(f"invalid authentication setting: {describe_errors(error, names)}") from None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 
 from kafkaio.connection import CONFIG_VARIABLE, KafkaConnection
 from kafkaio.errors import KafkaConfigError
@@ -13,7 +12,6 @@ def add_kafka_options(parser: argparse.ArgumentParser) -> None:
     """Add both options; `parsed_kafka` reads them."""
     parser.add_argument(
         "--kafka",
-        default=os.environ.get("TB_KAFKA_SERVERS"),
         metavar="HOST:PORT",
         help="bootstrap servers (default: TB_KAFKA_SERVERS, then bootstrap.servers of --kafka-config)",
     )

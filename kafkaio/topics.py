@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
@@ -60,8 +59,10 @@ class TopicRejectedError(KafkaNotReadyError):
 
 def configured_overrides() -> TopicOverrides:
     """The overrides in `SLUICEMQ_TOPIC_CONFIG`; raises KafkaConfigError if one is invalid."""
+    from configuration.startup import configured_text  # Spark's Python workers must not load pydantic.
+
     try:
-        return TopicOverrides.parse(os.environ.get(OVERRIDES_VARIABLE, ""))
+        return TopicOverrides.parse(configured_text(OVERRIDES_VARIABLE) or "")
     except ContractError as error:
         raise KafkaConfigError(f"{OVERRIDES_VARIABLE}: {error}.") from None
 

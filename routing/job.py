@@ -21,6 +21,7 @@ from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from configuration.arguments import parse_configured
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.topics import Shape
@@ -119,7 +120,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "--hooks", type=Path, metavar="FILE", help="a TOML file of transformations and rules (docs/hooks.md)"
     )
     add_telemetry_options(parser)
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments, "router")
     if given.batch_seconds < SHORTEST_BATCH_SECONDS:
         parser.error(f"--batch-seconds: write a number from {SHORTEST_BATCH_SECONDS} up")
     try:

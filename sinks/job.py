@@ -6,7 +6,6 @@ Run it with spark-submit, or as `python -m sinks.job`; spark-defaults.conf has s
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +13,7 @@ from dataclasses import dataclass, field
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from configuration.arguments import parse_configured
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import SESSION_SINK
 from kafkaio import Kafka
@@ -58,7 +58,6 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     parser.add_argument(
         "--store",
         metavar="URL",
-        default=os.environ.get(URL_VARIABLE),
         help="redis://, rediss://, redis+sentinel://, redis+cluster://, sqlite:/// or postgresql+psycopg://; "
         "or SLUICEMQ_STORE in the environment, which no list of processes shows",
     )
@@ -76,7 +75,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         metavar="N",
         help="how long a message is kept",
     )
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments, "sink")
     if not given.store:
         parser.error("--store: name the store, or set SLUICEMQ_STORE")
     check_positive(parser, given, "limit", "ttl_seconds", "interval_ms")

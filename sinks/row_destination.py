@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import functools
 import logging
-import os
 import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -17,6 +16,7 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from configuration.arguments import parse_configured
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from kafkaio.arguments import parsed_kafka
@@ -121,6 +121,7 @@ class RowDestination:
 def parse_row_sink(
     program: str,
     description: str,
+    table: str,
     variable: str,
     interval_ms: int,
     keep_days: int,
@@ -131,6 +132,7 @@ def parse_row_sink(
     Args:
         program: As users call it.
         description: What it does.
+        table: Its table in the configuration file.
         variable: The environment's variable in which the database may stand.
         interval_ms: How long a batch gathers by default.
         keep_days: Days after which rows are deleted by default.
@@ -140,14 +142,13 @@ def parse_row_sink(
     parser.add_argument(
         "--database",
         metavar="URL",
-        default=os.environ.get(variable),
         help=f"sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DATABASE; or {variable} in the environment, "
         "which no list of processes shows",
     )
     parser.add_argument(
         "--keep-days", type=int, default=keep_days, metavar="N", help="days after which rows are deleted"
     )
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments, table, {"database": variable})
     if not given.database:
         parser.error(f"--database: name the database, or set {variable}")
     check_positive(parser, given, "interval_ms", "keep_days")

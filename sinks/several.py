@@ -7,10 +7,10 @@ minute while the others continue; the process exits when all have given up. Each
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Sequence
 
+from configuration.arguments import parse_configured
 from contracts.archive import ArchiveFormat
 from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
@@ -35,7 +35,7 @@ def parse_arguments(
     parser = sink_parser("sinks.several", "Run several sinks in one Spark application.")
     for name, (variable, what) in _URLS.items():
         parser.add_argument(
-            f"--{name.replace('_', '-')}", metavar="URL", default=os.environ.get(variable),
+            f"--{name.replace('_', '-')}", metavar="URL",
             help=f"{what}; or {variable} in the environment, which no list of processes shows",
         )  # fmt: skip
     parser.add_argument(
@@ -45,7 +45,7 @@ def parse_arguments(
         "--archive-format", choices=list(ArchiveFormat), default=ArchiveFormat.PARQUET,
         help="files of Parquet, or a table of Delta Lake, where Spark has that",
     )  # fmt: skip
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments, "sinks")
     named_topics(parser, given)
     telemetry = parsed_telemetry(parser, given)
     kafka = parsed_kafka(parser, given)

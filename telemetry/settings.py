@@ -1,9 +1,8 @@
-"""The settings that every part has for this, by its command line or the environment."""
+"""The metrics and logging flags that every component has."""
 
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -13,12 +12,12 @@ from telemetry.logs import LEVELS, LogFormat
 LISTEN_VARIABLE = "SLUICEMQ_METRICS_LISTEN"
 FORMAT_VARIABLE = "SLUICEMQ_LOG_FORMAT"
 LEVEL_VARIABLE = "SLUICEMQ_LOG_LEVEL"
-LISTEN_HELP = "Address to serve /metrics and /health on; it tells anybody who reaches it."
+LISTEN_HELP = "Listen address for /metrics and /health (unauthenticated)."
 
 
 @dataclass(frozen=True)
 class TelemetrySettings:
-    """What a part is told."""
+    """Where a component serves metrics, and how it logs."""
 
     listen: Address | None = None
     """Where metrics and health are served; None: nowhere."""
@@ -27,20 +26,12 @@ class TelemetrySettings:
 
 
 def add_telemetry_options(parser: argparse.ArgumentParser) -> None:
-    """The options of a part that reads its command line with argparse."""
-    environment = os.environ
+    """Add the flags to a Spark job's parser."""
+    parser.add_argument("--listen-metrics", metavar="HOST:PORT", help=f"{LISTEN_HELP} Or {LISTEN_VARIABLE}")
     parser.add_argument(
-        "--listen-metrics", metavar="HOST:PORT", default=environment.get(LISTEN_VARIABLE) or None,
-        help=f"{LISTEN_HELP} By default none; or {LISTEN_VARIABLE}",
-    )  # fmt: skip
-    parser.add_argument(
-        "--log-format", default=environment.get(FORMAT_VARIABLE) or LogFormat.TEXT.value,
-        help=f"text or json; or {FORMAT_VARIABLE}",
-    )  # fmt: skip
-    parser.add_argument(
-        "--log-level", default=environment.get(LEVEL_VARIABLE) or "info",
-        help=f"{', '.join(LEVELS)}; or {LEVEL_VARIABLE}",
-    )  # fmt: skip
+        "--log-format", default=LogFormat.TEXT.value, help=f"text or json; or {FORMAT_VARIABLE}"
+    )
+    parser.add_argument("--log-level", default="info", help=f"{', '.join(LEVELS)}; or {LEVEL_VARIABLE}")
 
 
 def parsed_telemetry(parser: argparse.ArgumentParser, given: argparse.Namespace) -> TelemetrySettings:

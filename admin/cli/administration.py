@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -20,6 +19,8 @@ from admin.cli.kafka_options import (
 )
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
+from configuration.sections.shared import AdminSection
+from configuration.startup import configured_text
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX
 from kafkaio import KafkaConnection
@@ -33,7 +34,7 @@ from telemetry.server import serving
 if TYPE_CHECKING:
     from admin.clients.administered import AdministeredClients
 
-DEFAULT_ADDRESS = "127.0.0.1:8083"
+DEFAULT_ADDRESS: str = AdminSection.model_fields["listen"].default
 LISTENING = "LISTENING"
 """What the line on standard output begins with that tells where it listens, as JSON."""
 
@@ -106,7 +107,7 @@ def administration(
     configure_logs(telemetry.log_format, telemetry.log_level, part="admin")
     names, connection = topic_names(topic_prefix), None
     topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
-    if kafka or kafka_config or os.environ.get(CONFIG_VARIABLE):
+    if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
         followed = [names.sessions, names.subscriptions, names.retained, names.states, names.command_answers]
         connection = checked_connection(
             kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]

@@ -63,10 +63,9 @@ def gateway(
     """Run one gateway until SIGTERM or Ctrl-C.
 
     It accepts MQTT 3.1, 3.1.1 and 5.0 clients and prints `LISTENING {json}` when it does. Its other settings come from
-    the environment, by the names that docs/configuration.md lists.
+    the environment and `--config`; `sluicemq config show` lists them.
     """
     # Here, not at the top: help and the other sub-commands must not wait for the data path's libraries.
-    from pydantic import ValidationError
 
     from edge.gateway.config import GatewayConfig
     from edge.gateway.errors import GatewayError
@@ -78,7 +77,7 @@ def gateway(
 
     connection = load_connection(kafka, kafka_config)
     topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
-    # What is not given here, the configuration takes from the environment.
+    # What is not given here, the configuration takes from the environment and the file.
     given: dict[str, Any] = {
         "node": node,
         "kafka": connection.bootstrap,
@@ -95,11 +94,7 @@ def gateway(
         given["topic_prefix"] = topic_prefix
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     given["metrics_listen"] = telemetry.listen
-    try:
-        config = GatewayConfig(**given)
-    except ValidationError as error:
-        wrong = "; ".join(f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
-        raise UsageError(f"A setting of the gateway is wrong: {wrong}.") from error
+    config = GatewayConfig.load(**given)
     configure_logs(telemetry.log_format, telemetry.log_level, part="gateway", node=config.node)
     try:
         run(config)

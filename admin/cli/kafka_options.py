@@ -8,12 +8,16 @@ from typing import Annotated
 
 import typer
 
+from admin.cli.console import tell
 from admin.errors import UsageError
 from admin.kafka_errors import admin_errors
+from configuration.sources import file_table
+from configuration.startup import configured_text
 from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopics
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
+from kafkaio.connection import CONFIG_VARIABLE
 from kafkaio.preflight import check_access
 from kafkaio.topics import configured_overrides
 
@@ -34,7 +38,7 @@ ExistingKafka = Annotated[
         show_default="an embedded broker",
     ),
 ]
-# Not typer's envvar: KafkaConnection.load reads the variable, and `up` must know whether the flag itself was given.
+# Not typer's envvar: load_connection reads the setting, and `up` must know whether the flag itself was given.
 KafkaConfig = Annotated[
     Path | None,
     typer.Option(
@@ -68,7 +72,7 @@ def load_connection(servers: str | None, config: Path | None) -> KafkaConnection
         UsageError: No servers are given, or the file cannot be used.
     """
     with admin_errors():
-        return KafkaConnection.load(servers, config)
+        return KafkaConnection.load(servers, config or configured_text(CONFIG_VARIABLE))
 
 
 def checked_connection(
@@ -87,8 +91,14 @@ def checked_connection(
 
 
 def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnection | None:
-    """The cluster for `up` and `demo`; None for an embedded broker. The environment alone never selects a cluster."""
-    return None if servers is None and config is None else checked_connection(servers, config)
+    """The cluster for `up` and `demo`; None for an embedded broker. Shared settings alone never select a cluster."""
+    if servers is not None or config is not None:
+        return checked_connection(servers, config)
+    if file_table().keys() & {"kafka", "kafka_config"}:
+        tell(
+            "Using an embedded Kafka broker, not the cluster in the configuration file: pass --kafka to use that."
+        )
+    return None
 
 
 def topic_names(prefix: str) -> KafkaTopics:

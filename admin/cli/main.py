@@ -12,6 +12,7 @@ from admin.cli import (
     acl,
     administration,
     blocked,
+    config,
     credentials,
     demo,
     gateway,
@@ -26,8 +27,10 @@ from admin.cli import (
     up,
     users,
 )
+from admin.cli.config_option import add_config_option
 from admin.cli.console import out, tell
 from admin.errors import AdminError, UsageError
+from configuration.errors import ConfigurationError
 from kafkaio.errors import KafkaConfigError, KafkaIOError
 
 app = typer.Typer(
@@ -55,6 +58,8 @@ app.add_typer(acl.app, name="acl")
 app.add_typer(blocked.app, name="blocked")
 app.add_typer(unauthorized.app, name="unauthorized")
 app.add_typer(users.app, name="users")
+app.add_typer(config.app, name="config")
+add_config_option(app, except_for=("submit", "config"))  # These two read the option themselves.
 
 
 def _show_version(wanted: bool) -> None:
@@ -80,6 +85,9 @@ def main() -> None:
     except AdminError as error:
         tell(f"sluicemq: {error}")
         sys.exit(error.exit_status)
+    except ConfigurationError as error:
+        tell(f"sluicemq: {error}")
+        sys.exit(UsageError.exit_status)
     except KafkaIOError as error:
         tell(f"sluicemq: {error}")
         sys.exit(UsageError.exit_status if isinstance(error, KafkaConfigError) else AdminError.exit_status)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -10,6 +11,8 @@ import typer
 from admin.errors import AdminError, UsageError
 from admin.stack.spark_submit import require_spark
 from admin.stack.submission import Job, build_submission, job_help
+from admin.stack.submit_arguments import split_arguments
+from configuration.startup import configured_flag, load_configuration
 
 CONTEXT_SETTINGS = {"allow_extra_args": True, "ignore_unknown_options": True}
 
@@ -29,7 +32,7 @@ def submit(
     `router` routes messages, `sink` fills the session store, `archive`, `messages` and `statistics` keep histories,
     `sinks` runs several sinks in one JVM, and `replay` routes past messages again.
 
-    After the job's name come its options (`--kafka`, `--kafka-config`, …) and those of spark-submit (`--master`,
+    After the job's name come its options (`--config`, `--kafka`, …) and those of spark-submit (`--master`,
     `--conf`, …), in any order:
 
     `sluicemq submit router --kafka-config client.properties --checkpoint router --master spark://master:7077`
@@ -40,7 +43,7 @@ def submit(
         typer.echo(context.get_help())
         return
     require_spark()
-    submission = job_help(job) if show_help else build_submission(job, context.args)
+    submission = job_help(job) if show_help else build_submission(job, _configured(job, context.args))
     if print_only:
         typer.echo(submission.shell_line())
         return
@@ -50,3 +53,15 @@ def submit(
         os.execve(program, [*submission.command], {**os.environ, **submission.environment})  # noqa: S606 # nosec B606
     except OSError as error:
         raise AdminError(f"Cannot run {program} ({error.strerror}): check the Spark installation.") from error
+
+
+def _configured(job: Job, words: list[str]) -> list[str]:
+    """Check the settings before a JVM starts, and add those of the file that decide which jars the job needs."""
+    given = split_arguments(words)
+    if given.setting("spark.submit.deployMode") == "cluster":
+        return words  # The file and the environment are those of the driver's machine.
+    file = given.job_option("--config")
+    load_configuration(Path(file) if file else None, {})  # The job logs the warnings.
+    names = {Job.ARCHIVE: ("archive", "format"), Job.SINKS: ("archive", "archive_format")}.get(job, ())
+    flags = {f"--{name.replace('_', '-')}": value for name in names for value in configured_flag(job, name)}
+    return [*words, *(f"{flag}={value}" for flag, value in flags.items() if not given.job_option(flag))]

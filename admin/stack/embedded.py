@@ -35,6 +35,7 @@ from admin.stack.supervisor import Part, Supervisor
 from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
+from configuration.startup import configured_text
 from contracts.archive import ArchiveFormat
 from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopics
 from contracts.ordering import OrderingRules
@@ -282,7 +283,8 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
 
 def _max_packet_size(options: StackOptions) -> int:
     """The gateways' packet limit. They report an invalid value themselves."""
-    given = {**os.environ, **options.gateway_settings}.get("NETTY_MAX_PAYLOAD_SIZE", "")
+    variable = "NETTY_MAX_PAYLOAD_SIZE"
+    given = options.gateway_settings.get(variable) or configured_text(variable) or ""
     return int(given) if given.isdecimal() and int(given) <= LARGEST_PACKET_BYTES else MAX_PACKET_BYTES
 
 

@@ -13,6 +13,7 @@ from admin.stack.data_folder import DataFolder
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
+from configuration.sources import FILE_VARIABLE
 from contracts.kafka_topics import KafkaTopics
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
@@ -78,10 +79,12 @@ def train(place: Path, kafka: str) -> None:
         str(place / "checkpoint"),
     ]
     command += ["--trigger", "available-now", "--snapshot-dir", str(place / "snapshots")]
+    command += ["--topic-prefix", topics.prefix]
     environment = {
         **os.environ,
         **submit_environment(),
         CONFIG_VARIABLE: "",
+        FILE_VARIABLE: "",
     }  # The broker is an embedded one.
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
     if done.returncode != 0:

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from configuration.sections.authentication import DEFAULT_BODY
 from identity.answers import NO_RULES, Answer, Failure, Rules, Skipped, Success
 from identity.attempt import ConnectAttempt
 from identity.errors import InvalidError
@@ -22,11 +23,6 @@ from identity.providers.statements import stated_client_type, stated_end, stated
 
 PLACEHOLDERS = ("clientid", "username", "password", "address", "cert_common_name")
 """What may stand in the body's texts as `${…}`."""
-DEFAULT_BODY: Mapping[str, Any] = {
-    "clientid": "${clientid}",
-    "username": "${username}",
-    "password": "${password}",  # a placeholder  # nosec B105
-}
 """What the service is sent unless the configuration says otherwise."""
 _CERTIFICATE = "cert_common_name"
 

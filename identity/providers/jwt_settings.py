@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import Annotated, Self
+from typing import Self
 
-from pydantic import Field, SecretStr, model_validator
-from pydantic_settings import SettingsConfigDict
+from pydantic import model_validator
 
+from configuration.sections.authentication import JwtSection
 from identity.answers import Rules
 from identity.providers.bounded_http import BoundedHttp
 from identity.providers.json_web_tokens import JwtProvider, TokenDemands
@@ -21,10 +20,6 @@ from identity.providers.signing_keys import (
     shared_secret,
 )
 from identity.setting_values import (
-    Names,
-    Patterns,
-    ProviderSettings,
-    Texts,
     check_url,
     checked_rules,
     known_names,
@@ -35,57 +30,8 @@ from identity.setting_values import (
 _MAX_KEY_SET = 1 << 20  # bytes; a key set has some thousand
 
 
-class JwtSettings(ProviderSettings):
-    """Whose tokens are taken, and what they must say."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_JWT_")
-
-    secret: SecretStr | None = None
-    """An HMAC secret, or"""
-    secret_file: Path | None = None
-    """a file with one, or"""
-    public_key: str | None = None
-    """a public key in PEM, or"""
-    public_key_file: Path | None = None
-    """a file with one, or"""
-    jwks_url: str | None = None
-    """where a JSON Web Key Set is."""
-    algorithms: Names = ()
-    """The algorithms that tokens may be signed with; by default HS256 with a secret, RS256 with public keys."""
-
-    issuer: str | None = None
-    """What `iss` must be."""
-    audience: str | None = None
-    """What `aud` must be or hold."""
-    leeway: Annotated[float, Field(ge=0, le=300)] = 0.0
-    """Seconds by which clocks may differ."""
-    must_expire: bool = True
-    """Whether a token must have `exp`."""
-    claims: Annotated[Texts, Field(default_factory=dict)]
-    """Claims that must be there, and what they must be."""
-    client_type_claim: str = "client_type"
-    """Where the client type stands."""
-    publish_claim: str = "publish"
-    """Where the patterns for publishing stand."""
-    subscribe_claim: str = "subscribe"
-    """Where the patterns for subscribing stand."""
-    publish: Patterns = None
-    """The patterns for publishing where a token has none."""
-    subscribe: Patterns = None
-    """The patterns for subscribing where a token has none."""
-
-    jwks_ca_file: Path | None = None
-    """The authorities (PEM) that the key set's server may have its certificate from, instead of the system's."""
-    jwks_refresh: Annotated[float, Field(gt=0)] = 300.0
-    """Seconds after which the key set is fetched anew."""
-    jwks_max_stale: Annotated[float, Field(gt=0)] = 3600.0
-    """Seconds for which keys are used when that does not succeed."""
-    jwks_min_interval: Annotated[float, Field(ge=1)] = 10.0
-    """Least seconds between two attempts, however many unknown keys tokens name."""
-    jwks_timeout: Annotated[float, Field(gt=0, le=60)] = 5.0
-    """Seconds for an attempt."""
-    allow_plaintext: bool = False
-    """Whether the key set may be at a URL without TLS on another machine."""
+class JwtSettings(JwtSection):
+    """Authentication by JSON Web Token."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:

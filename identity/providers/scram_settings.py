@@ -2,31 +2,21 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Self
 
-from pydantic import SecretStr, model_validator
-from pydantic_settings import SettingsConfigDict
+from pydantic import model_validator
 
+from configuration.sections.authentication import ScramSection
 from identity.credentials import ScramLookup
 from identity.passwords import SCRAM_MECHANISMS
 from identity.providers.scram import ScramProvider
-from identity.setting_values import Names, ProviderSettings, known_names, secret_of
+from identity.setting_values import known_names, secret_of
 
 _LEAST_SECRET = 16  # bytes: as hard to guess as a key of AES-128, if they are random
 
 
-class ScramSettings(ProviderSettings):
-    """How clients prove by SCRAM that they know a password."""
-
-    model_config = SettingsConfigDict(env_prefix="SLUICEMQ_AUTH_SCRAM_")
-
-    secret: SecretStr | None = None
-    """From what the salts of unknown names are derived, or"""
-    secret_file: Path | None = None
-    """a file with it."""
-    methods: Names = SCRAM_MECHANISMS
-    """The mechanisms that clients may choose from."""
+class ScramSettings(ScramSection):
+    """Authentication by SCRAM."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:

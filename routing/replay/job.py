@@ -17,6 +17,7 @@ from typing import Any
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
+from configuration.arguments import parse_configured
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.text_files import read_text
@@ -78,7 +79,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     what.add_argument("--into", metavar="PREFIX", help="write routed records to Kafka topics of this prefix")
     what.add_argument("--explain", metavar="DIR|-", help="tell who would get them: Parquet, or JSON lines")
     parser.add_argument("--checkpoint", metavar="DIR", help="where a replay keeps its place; with --into")
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments)
     if (given.into is None) != (given.checkpoint is None):
         parser.error("--checkpoint belongs to --into, which needs it")
     try:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
+from configuration.arguments import parse_configured
 from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import ARCHIVE_SINK
@@ -87,7 +88,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         help="how often to look for such hours; by default "
         + ", ".join(f"{seconds} ({form})" for form, seconds in TIDY_SECONDS.items()),
     )  # fmt: skip
-    given = parser.parse_args(arguments)
+    given = parse_configured(parser, arguments, "archive")
     if given.tidy_seconds is None:
         given.tidy_seconds = TIDY_SECONDS[given.format]
     check_positive(parser, given, "interval_ms", "file_mib", "grace_seconds", "tidy_seconds")

@@ -24,7 +24,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
     """Read the command line."""
     given = parse_row_sink(
         "sinks.historical.job", "Store what gateways have counted in SQL.",
-        URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
+        "statistics", URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(
         STATISTICS_SINK,

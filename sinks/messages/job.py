@@ -24,7 +24,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
     """Read the command line."""
     given = parse_row_sink(
         "sinks.messages.job", "Store confirmed messages of QoS 1 and 2 in SQL.",
-        URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
+        "messages", URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(
         MESSAGE_SINK,

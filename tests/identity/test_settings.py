@@ -152,7 +152,7 @@ async def test_secrets_may_stand_in_the_environment_or_in_a_file(
         ),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET_FILE": "/nowhere/at-all"},
-            "/nowhere/at-all, cannot be read: No such file",
+            "/nowhere/at-all cannot be read: No such file",
         ),
         ({"PROVIDERS": "jwt", "JWT_SECRET_FILE": "/dev/null"}, "is empty"),
         ({"PROVIDERS": "jwt", "JWT_PUBLIC_KEY_FILE": "/dev/null"}, "no public key in PEM form"),
@@ -162,7 +162,7 @@ async def test_secrets_may_stand_in_the_environment_or_in_a_file(
         ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "https://k.example", "JWT_ALGORITHMS": "HS256"}, "no 'HS256'"),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_CLAIMS": "{hush-hush"},
-            "SLUICEMQ_AUTH_JWT_CLAIMS: .*no JSON",
+            "SLUICEMQ_AUTH_JWT_CLAIMS: .*not valid JSON",
         ),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_CLAIMS": '{"a": "${user}"}'},
@@ -174,10 +174,6 @@ async def test_secrets_may_stand_in_the_environment_or_in_a_file(
         ),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_PUBLISH": '["("]'}, "cannot be read"),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_LEEWAY": "-1"}, "SLUICEMQ_AUTH_JWT_LEEWAY: "),
-        (
-            {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_AUDIANCE": "mqtt"},
-            "no setting SLUICEMQ_AUTH_JWT_AUDIANCE",
-        ),
         ({"PROVIDERS": "http"}, "SLUICEMQ_AUTH_HTTP_URL: Field required"),
         ({"PROVIDERS": "http", "HTTP_URL": "http://auth.example/"}, "not protected by TLS"),
         ({"PROVIDERS": "http", "HTTP_URL": "https://auth.example:port/"}, "no URL"),

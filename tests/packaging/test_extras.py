@@ -41,7 +41,9 @@ def modules_of(*folders):
 
 SPARK = ["pyspark", "pyarrow", "pandas"]
 NEEDS = {
-    "": modules_of("contracts", "edge", "identity", "kafkaio", "stores", "telemetry", "admin/cli")
+    "": modules_of(
+        "configuration", "contracts", "edge", "identity", "kafkaio", "stores", "telemetry", "admin/cli"
+    )
     - {"stores.postgresql"},
     "postgresql": ["stores.postgresql"],
     "admin": [*modules_of("admin"), "uvicorn"],

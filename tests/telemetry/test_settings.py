@@ -6,6 +6,7 @@ import argparse
 
 import pytest
 
+from configuration.arguments import parse_configured
 from telemetry.logs import LogFormat
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 
@@ -13,7 +14,7 @@ from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_
 def read(*arguments: str) -> TelemetrySettings:
     parser = argparse.ArgumentParser()
     add_telemetry_options(parser)
-    return parsed_telemetry(parser, parser.parse_args(arguments))
+    return parsed_telemetry(parser, parse_configured(parser, arguments))
 
 
 def test_nothing_is_served_unless_it_is_wanted(monkeypatch: pytest.MonkeyPatch) -> None:

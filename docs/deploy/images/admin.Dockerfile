@@ -5,6 +5,7 @@ ARG PYTHON=python:3.12.12-slim-bookworm
 FROM ${PYTHON} AS build
 WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
+COPY configuration/ configuration/
 COPY contracts/ contracts/
 COPY edge/ edge/
 COPY identity/ identity/

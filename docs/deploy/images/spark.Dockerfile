@@ -17,6 +17,7 @@ FROM java AS build
 ARG DELTA
 WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
+COPY configuration/ configuration/
 COPY contracts/ contracts/
 COPY edge/ edge/
 COPY identity/ identity/

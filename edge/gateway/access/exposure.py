@@ -6,8 +6,8 @@ import ipaddress
 import logging
 from collections.abc import Callable, Mapping
 
+from configuration.sections.listeners import ClientAuth
 from contracts.state_record import Authentication
-from edge.gateway.listeners.certificates import ClientAuth
 from edge.gateway.listeners.settings import ListenerSettings
 
 log = logging.getLogger(__name__)

@@ -10,23 +10,14 @@ import logging
 import ssl
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import StrEnum
 from pathlib import Path
 
 from pydantic import SecretStr
 
+from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
 
 log = logging.getLogger(__name__)
-
-
-class ClientAuth(StrEnum):
-    """Whether clients show a certificate."""
-
-    OFF = "off"
-    OPTIONAL = "optional"
-    """Who shows one must show a valid one."""
-    REQUIRED = "required"
 
 
 @dataclass(frozen=True)

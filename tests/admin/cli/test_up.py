@@ -27,7 +27,7 @@ pytestmark = [
     pytest.mark.skipif(sys.platform != "linux", reason="looks for processes in /proc"),
 ]
 
-MARK = "SLUICEMQ_TEST_RUN"
+MARK = "TEST_RUN_MARK"
 """A variable in the environment of a run: whatever it starts, however deep, has it too and can be found by it."""
 
 

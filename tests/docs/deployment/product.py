@@ -22,7 +22,6 @@ from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
 from edge.gateway.config import GatewayConfig
 from identity import settings as identity_settings
-from identity.setting_values import ProviderSettings
 from routing import job as router
 from sinks import job as sink
 from sinks.archive import job as archive
@@ -96,17 +95,8 @@ def _check_submit(words: Sequence[str]) -> tuple[str, Mapping[str, Any]]:
 
 def gateway_variables() -> set[str]:
     """What gateways read from the environment."""
-    own = {
-        str(name)
-        for field in GatewayConfig.model_fields.values()
-        for name in getattr(field.validation_alias, "choices", [field.validation_alias])
-    }
-    providers = {
-        f"{kind.model_config['env_prefix']}{name}".upper()
-        for kind in ProviderSettings.__subclasses__()
-        for name in kind.model_fields
-    }
-    return own | providers
+    sections = (GatewayConfig, *identity_settings.SETTINGS.values())
+    return {setting.variable for section in sections for setting in section.settings().values()}
 
 
 @functools.cache

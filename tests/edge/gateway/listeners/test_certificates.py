@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
+from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
-from edge.gateway.listeners.certificates import CertificateFiles, Certificates, ClientAuth
+from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 from tests.edge.gateway.listeners.guarded.authority import Authority
 
 

@@ -8,8 +8,9 @@ from typing import Any, cast
 import pytest
 from pydantic import SecretStr, ValidationError
 
+from configuration.sections.listeners import ClientAuth
 from edge.gateway.config import GatewayConfig
-from edge.gateway.listeners.certificates import CertificateFiles, ClientAuth
+from edge.gateway.listeners.certificates import CertificateFiles
 
 
 def configured(monkeypatch: pytest.MonkeyPatch, **environment: str) -> GatewayConfig:

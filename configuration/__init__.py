@@ -1,0 +1,13 @@
+"""The settings of all components: a flag overrides the environment, then the TOML file, then the default.
+
+sections/      the declarations; a new setting is one field there
+model          what a declaration means, and how pydantic-settings fills it
+sources        the environment and the file
+catalog        all settings by name
+unknown_names  misspelt settings
+startup        what every command does before it reads its flags
+arguments      the same for the Spark jobs' argparse
+masking        values without their secrets
+
+It imports no component, so each component knows the others' settings without loading their libraries.
+"""

@@ -1,0 +1,53 @@
+"""The argument parser of the Spark jobs: flags, then the environment, then `--config`."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from configuration.errors import ConfigurationError
+from configuration.sources import FILE_HELP
+from telemetry.escaping import printable
+
+
+def parse_configured(
+    parser: argparse.ArgumentParser,
+    arguments: Sequence[str] | None,
+    table: str = "",
+    variables: Mapping[str, str] | None = None,
+) -> argparse.Namespace:
+    """Add `--config` to a job's parser and parse; exits with a usage error if the settings cannot be used.
+
+    Args:
+        parser: Has all other flags. One that is named like a shared setting defaults to that setting.
+        arguments: The command line; None for this process's.
+        table: The file's table for the remaining flags, if the job has one.
+        variables: Flags that stand for another setting than their name says, with its variable.
+    """
+    # Spark's Python workers import the jobs' modules, and must not load pydantic for that.
+    from configuration import startup
+
+    words = list(sys.argv[1:] if arguments is None else arguments)
+    flags = {action.dest: action.option_strings[-1] for action in parser._actions if action.nargs != 0}
+    shared = {
+        name: one for name, one in {**startup.SHARED_FLAGS, **(variables or {})}.items() if name in flags
+    }
+    own = flags.keys() - shared.keys() if table else set()
+    early = argparse.ArgumentParser(parser.prog, add_help=False)
+    for each in (early, parser):
+        each.add_argument("--config", type=Path, metavar="FILE", help=FILE_HELP)
+    try:
+        unknown = startup.load_configuration(early.parse_known_args(words)[0].config, {table: own})
+        values = {name: startup.configured_text(variable) for name, variable in shared.items()}
+        values |= {name: value for name in own for value in startup.configured_flag(table, name)}
+    except ConfigurationError as error:
+        parser.exit(2, f"{parser.prog}: {printable(str(error))}\n")
+    # As leading flags, so that argparse validates them and the real flags override them.
+    leading = [f"{flags[name]}={value}" for name, value in values.items() if value is not None]
+    given = argparse.Namespace()
+    try:
+        return parser.parse_args([*leading, *words], given)
+    finally:  # A misspelt key may be why a required flag is missing.
+        startup.warn_unknown(unknown, getattr(given, "log_format", None))

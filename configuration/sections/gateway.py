@@ -1,0 +1,109 @@
+"""A gateway's settings, apart from listeners, limits and authentication."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+from pydantic import Field
+
+from configuration.model import Env, Section
+from configuration.values import (
+    ANY_BASE,
+)
+from contracts.kafka_topics import MAX_PACKET_BYTES
+from contracts.record_sizes import LARGEST_PACKET_BYTES
+
+
+class GatewaySection(Section):
+    """Cluster membership, persistent sessions and shared subscriptions."""
+
+    table = "gateway"
+
+    node: Annotated[str, Env("TB_SERVICE_ID")]
+    """The gateway's id, unique and stable across restarts: 1 to 100 letters, digits, `_` or `-`."""
+    session_timeout: Annotated[float, Field(ge=1, le=300), Env("SLUICEMQ_SESSION_TIMEOUT_SEC")] = 6.0
+    """Seconds without a heartbeat before a gateway counts as lost; at least Kafka's `group.min.session.timeout.ms`."""
+    probe_interval: Annotated[float, Field(gt=0), Env("SLUICEMQ_PROBE_INTERVAL_SEC")] = 1.0
+    """Seconds between router probes while routes are pending; ten times as long otherwise."""
+    skip_lost_offsets: bool = False
+    """Pad `tbmq.msg.all` at start-up if its offsets went back, instead of exiting."""
+    persistence_store: Annotated[str | None, Env(key="store"), Field(repr=False)] = None
+    """URL of the session store, the same as the sink's. Without one, sessions end with their connection."""
+    application_clients: str | None = None
+    """Regular expression for the whole id of APPLICATION clients. Use the same on all gateways."""
+    application_id_validation: Annotated[bool, Env("TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION")] = True
+    """Name an APPLICATION's Kafka topic by a hash if its id is not 1 to 100 letters and digits. If false, such a
+    client gets no topic and no persistent session."""
+    application_topic_properties: Annotated[
+        str, Env("TB_KAFKA_APP_PERSISTED_MSG_TOPIC_PROPERTIES", separator=";")
+    ] = ""
+    """Settings of APPLICATION topics, `name:value;name:value`. Retention defaults to 7 days; `max.message.bytes` is
+    never below what the router writes."""
+    application_replay_rate: Annotated[float, Field(ge=0)] = 0.0
+    """Messages per second at which a reconnected APPLICATION receives its backlog; 0 for no limit."""
+    app_removal_delay: Annotated[float, Field(ge=0), Env("SLUICEMQ_APP_REMOVAL_DELAY_SEC")] = 600.0
+    """Seconds that an APPLICATION's topic outlives its session. Keep it well above the router's `--batch-seconds`."""
+    share_strategy: str = "round_robin"
+    """How a shared subscription chooses a member. Use the same on all gateways."""
+    share_strategies: Annotated[str, Env(separator=";")] = ""
+    """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
+
+
+class MqttSection(Section):
+    """The choices that MQTT leaves to the server."""
+
+    table = "gateway"
+
+    max_packet_size: Annotated[int, Field(ge=256, le=LARGEST_PACKET_BYTES), Env("NETTY_MAX_PAYLOAD_SIZE")] = (
+        MAX_PACKET_BYTES
+    )
+    """Largest accepted packet in bytes, announced to MQTT 5 clients. Up to 16 MiB; above 1 MiB the Kafka topics
+    must allow it."""
+    max_in_flight: Annotated[int, Field(ge=1, le=65_535), Env("MQTT_MAX_IN_FLIGHT_MSGS")] = 1_000
+    """Unacknowledged QoS 1 and 2 messages per client and direction, announced as Receive Maximum."""
+    max_queued: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_MSGS")] = 10_000
+    """QoS 1 and 2 messages queued behind a client's in-flight window before it is disconnected."""
+    max_queued_bytes: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_BYTES")] = 16 << 20
+    """Payload bytes queued for a client before it is disconnected."""
+    max_unsent_bytes: Annotated[int, Field(ge=65_536), Env("MQTT_MAX_UNSENT_BYTES")] = 1 << 20
+    """Bytes buffered for a client's socket before QoS 0 messages to it are dropped."""
+    max_held_bytes: Annotated[int, Field(ge=65_536), Env("MQTT_MAX_HELD_BYTES")] = 64 << 20
+    """Bytes of all clients' publishes waiting for Kafka before reading from publishers pauses."""
+    keep_alive_max: Annotated[int, Field(ge=1, le=65_535), Env("MQTT_KEEP_ALIVE_MAX_SEC")] = 600
+    """Longest keep alive of an MQTT 5 client in seconds, announced as Server Keep Alive."""
+    connect_timeout: Annotated[float, Field(gt=0), Env("MQTT_CONNECT_TIMEOUT_SEC")] = 10.0
+    """Seconds for a new connection to send CONNECT, handshakes included."""
+    topic_alias_max: Annotated[int, Field(ge=0, le=65_535), Env("MQTT_TOPIC_ALIAS_MAX")] = 10
+    """Topic aliases that an MQTT 5 publisher may use."""
+    topic_alias_out_max: Annotated[int, Field(ge=0, le=65_535)] = 10
+    """Aliases for the first topics sent to an MQTT 5 client, as far as its CONNECT allows."""
+    check_payload_format: bool = False
+    """Reject messages and wills that are marked as UTF-8 but are not, with 0x99; at QoS 0 they are dropped."""
+    response_information: str | None = None
+    """Response topic prefix offered to MQTT 5 clients that request it, such as `replies/${clientid}/`; not enforced."""
+    denied_filters: Annotated[str, Env(security=True, separator=",")] = ""
+    """Comma-separated filters that no client may subscribe to, shared and exclusive forms included. They are compared
+    literally, so other filters may match the same topics. Use the same on all gateways."""
+    denied_reason: Annotated[Literal[0x80, 0x83, 0x87], ANY_BASE, Env("SLUICEMQ_DENIED_REASON_CODE")] = 0x87
+    """SUBACK reason code for a denied filter: 0x87, 0x83 or 0x80. MQTT 3 clients always get 0x80."""
+
+
+class TopicSection(Section):
+    """Topics that begin with `$`, automatic subscriptions and status reports."""
+
+    table = "gateway"
+
+    sys_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_SYS_INTERVAL_SEC")] = 60.0
+    """Seconds between updates of the `$SYS` topics; 0 disables them."""
+    historical_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_HISTORICAL_INTERVAL_SEC")] = 60.0
+    """Seconds between counter records in `tbmq.sys.historical.data`; 0 disables them."""
+    state_interval: Annotated[float, Field(ge=0, le=3600), Env("SLUICEMQ_STATE_INTERVAL_SEC")] = 5.0
+    """Seconds between status records in `tbmq.sys.state`, which the administration reads; 0 disables them."""
+    sys_client_events: bool = True
+    """Publish connects and disconnects under `$SYS`."""
+    auto_subscribe: Any = ()
+    """Subscriptions that every client gets on connecting, as a JSON list."""
+    exclusive_subscriptions: bool = False
+    """Allow `$exclusive/<filter>`, which one client in the cluster holds at a time. Use the same on all gateways."""
+    delayed_max: Annotated[int, Field(ge=0)] = 0
+    """Pending `$delayed/<seconds>/<topic>` messages in the cluster; more are rejected with 0x97. 0 for no limit."""

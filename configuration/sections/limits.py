@@ -1,0 +1,50 @@
+"""A gateway's rate limits and quotas."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from pydantic import Field
+
+from configuration.model import Env, Section
+from contracts.session_event import NEVER
+
+
+class LimitSection(Section):
+    """Rates are written `count:seconds,count:seconds`."""
+
+    table = "gateway"
+
+    incoming_rate_enabled: Annotated[bool, Env("MQTT_INCOMING_RATE_LIMITS_ENABLED")] = False
+    """Limit each client's publishes. Above the rate, MQTT 5 clients get 0x97 (QoS 0 is dropped) and stay connected;
+    older clients are disconnected."""
+    incoming_rate_config: Annotated[str, Env("MQTT_INCOMING_RATE_LIMITS_CLIENT_CONFIG")] = "10:1,300:60"
+    """Publish rate per client."""
+    outgoing_rate_enabled: Annotated[bool, Env("MQTT_OUTGOING_RATE_LIMITS_ENABLED")] = False
+    """Limit deliveries to each client. Above the rate, QoS 0 is dropped and QoS 1 and 2 wait in order."""
+    outgoing_rate_config: Annotated[str, Env("MQTT_OUTGOING_RATE_LIMITS_CLIENT_CONFIG")] = "10:1,300:60"
+    """Delivery rate per client. TBMQ applies it to QoS 0 only."""
+    stored_rate_enabled: Annotated[bool, Env("MQTT_DEVICE_PERSISTED_MSGS_RATE_LIMITS_ENABLED")] = False
+    """Limit QoS 1 and 2 deliveries to each persistent DEVICE. Above the rate, messages wait."""
+    stored_rate_config: Annotated[str, Env("MQTT_DEVICE_PERSISTED_MSGS_RATE_LIMITS_CONFIG")] = "100:1,1000:60"
+    """Persistent delivery rate per client. In TBMQ it is per cluster."""
+    total_rate_enabled: Annotated[bool, Env("MQTT_TOTAL_RATE_LIMITS_ENABLED")] = False
+    """Limit all publishes and deliveries together. Excess publishes are treated as above a client's rate, and QoS 0
+    deliveries are dropped; QoS 1 and 2 deliveries count but never wait."""
+    total_rate_config: Annotated[str, Env("MQTT_TOTAL_RATE_LIMITS_CONFIG")] = "1000:1,50000:60"
+    """Total rate per gateway. In TBMQ it is per cluster, so divide that by the number of gateways."""
+    connection_rate: Annotated[str, Env("SLUICEMQ_CONNECTION_RATE_LIMITS")] = ""
+    """Rate of new connections per gateway; more wait to be accepted."""
+    address_rate: Annotated[str, Env("SLUICEMQ_ADDRESS_CONNECTION_RATE_LIMITS")] = ""
+    """Rate of new connections per address (IPv6: per /64); more are closed. Behind a proxy it needs `proxied`."""
+    sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 0
+    """Sessions in the cluster, online or offline; 0 for no limit. New ones above it get CONNACK 0x97 (MQTT 3: code 3).
+    Simultaneous connects may exceed it slightly. Use the same on all gateways."""
+    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 0
+    """Persistent APPLICATION sessions in the cluster; 0 for no limit."""
+    max_session_expiry: Annotated[
+        int, Field(ge=0, le=NEVER), Env("MQTT_CLIENT_SESSION_EXPIRY_MAX_EXPIRY_INTERVAL")
+    ] = 604_800
+    """Longest MQTT 5 session expiry in seconds, announced in CONNACK to clients that ask for more; 0 for no limit."""
+    session_ttl: Annotated[int, Field(ge=0, le=NEVER), Env("MQTT_CLIENT_SESSION_EXPIRY_TTL")] = 604_800
+    """Seconds until an offline MQTT 3 session expires; 0 keeps it until a clean start."""

@@ -1,0 +1,50 @@
+"""Settings that several components read, and the administration's own."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from pydantic import Field, SecretStr
+
+from configuration.model import Env, Section
+from configuration.values import (
+    OptionalAddress,
+    OptionalPath,
+)
+from contracts.kafka_topics import DEFAULT_PREFIX
+
+
+class SharedSection(Section):
+    """The top level of the file. Each key is named like the flag that overrides it."""
+
+    kafka: Annotated[str | None, Env("TB_KAFKA_SERVERS", separator=",")] = None
+    """Bootstrap servers, `HOST:PORT,HOST:PORT`; defaults to `bootstrap.servers` of `kafka_config`."""
+    kafka_config: Annotated[OptionalPath, Env(security=True, clearable=True)] = None
+    """A `client.properties` file with Kafka's TLS and SASL settings; without one, connections are plaintext."""
+    topic_prefix: Annotated[str, Env("TB_KAFKA_TOPIC_PREFIX")] = DEFAULT_PREFIX
+    """Prefix of all Kafka topic names and Redis keys."""
+    topic_config: Annotated[str, Env(separator=";", clearable=True)] = ""
+    """Overrides of Kafka topic settings, separated by `;`."""
+    database: Annotated[SecretStr | None, Env(security=True)] = None
+    """URL of the identity database: `sqlite:///file` or `postgresql://user:password@host/database`."""
+    store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
+    """URL of the session store, for its sink, the administration and `up`."""
+    message_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
+    """URL of the message store (SQLite or PostgreSQL)."""
+    statistics_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
+    """URL of the statistics store (SQLite or PostgreSQL). All stores may share a database."""
+    metrics_listen: Annotated[OptionalAddress, Env(key="listen_metrics")] = None
+    """`HOST:PORT` for `/metrics` and `/health` (plain HTTP, unauthenticated); 9464 is the conventional port."""
+    log_format: str = "text"
+    """`text`, or `json` for one object per line."""
+    log_level: str | None = None
+    """`debug`, `info`, `warning` or `error`; defaults to `info` for Spark jobs and `warning` otherwise."""
+
+
+class AdminSection(Section):
+    """The web console and HTTP API."""
+
+    table = "admin"
+
+    listen: Annotated[str, Env("SLUICEMQ_ADMIN_LISTEN")] = "127.0.0.1:8083"
+    """Listen address. Beyond loopback, put a TLS proxy in front."""

@@ -1,0 +1,28 @@
+"""The catalog has every setting, and loads no component."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from admin.stack.wheel import packages
+from configuration.catalog import OTHER_VARIABLES, SETTINGS
+from edge.gateway.config import GatewayConfig
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_every_variable_in_the_source_is_declared():
+    source = "".join(file.read_text() for package in packages() for file in (ROOT / package).rglob("*.py"))
+    used = set(re.findall(r'"((?:SLUICEMQ|TB|LISTENER)_[A-Z_]*[A-Z])"', source))
+    used |= {setting.variable for setting in GatewayConfig.settings().values()}
+    assert used <= {*SETTINGS, *OTHER_VARIABLES}
+
+
+def test_every_setting_is_in_the_reference():
+    assert SETTINGS.keys() <= set(re.findall(r"\w+", (ROOT / "docs/configuration.md").read_text()))
+
+
+def test_spark_workers_do_not_load_pydantic():
+    code = "import sys, configuration.arguments, kafkaio.topics; sys.exit('pydantic' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", code]).returncode == 0

@@ -1,0 +1,136 @@
+"""`--config` of the `sluicemq` command, and `config show`."""
+
+import json
+import os
+import sys
+
+import pytest
+
+from admin.cli.main import main
+from admin.errors import AdminError
+from identity.settings import load_settings
+
+GATEWAY = 'kafka = "127.0.0.1:1"\nstore = "redis://:hush@cache"\n[gateway]\nnode = "gw1"\n'
+
+
+@pytest.fixture
+def gateways(monkeypatch):
+    started = []
+    monkeypatch.setattr("edge.gateway.server.run", started.append)
+    monkeypatch.setattr("telemetry.logs.configure_logs", lambda *_, **__: None)
+    return started
+
+
+@pytest.fixture
+def sluicemq(monkeypatch, capsys, gateways):  # noqa: ARG001
+    def run(*words, status=0):
+        monkeypatch.setattr(sys, "argv", ["sluicemq", *map(str, words)])
+        with pytest.raises(SystemExit) as ended:
+            main()
+        output = capsys.readouterr()
+        assert ended.value.code == status, output.err
+        assert "hush" not in output.out + output.err
+        return output
+
+    return run
+
+
+def test_a_misspelt_provider_setting_stops_the_gateway(sluicemq, gateways, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDER", "basic")
+    output = sluicemq("gateway", "--node", "gw1", "--kafka", "127.0.0.1:1", status=2)
+    assert "did you mean SLUICEMQ_AUTH_PROVIDERS?" in output.err
+    assert not gateways
+
+
+def test_host_and_port_of_other_programs_are_not_settings(sluicemq, gateways, monkeypatch):
+    monkeypatch.setenv("HOST", "192.0.2.1")
+    monkeypatch.setenv("PORT", "80")
+    sluicemq("gateway", "--node", "gw1", "--kafka", "127.0.0.1:1")
+    assert (gateways[0].host, gateways[0].port) == ("127.0.0.1", 1883)
+
+
+def test_flag_then_environment_then_file(sluicemq, gateways, toml, monkeypatch):
+    command = ("gateway", "--config", toml(f"{GATEWAY}port = 1\nmax_queud = 1"))
+    assert "did you mean gateway.max_queued?" in sluicemq(*command).err
+    monkeypatch.setenv("LISTENER_TCP_BIND_PORT", "2")
+    sluicemq(*command)
+    sluicemq(*command, "--listen", "127.0.0.1:3")
+    assert [one.port for one in gateways] == [1, 2, 3]
+    assert gateways[0].persistence_store == "redis://:hush@cache"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_file_saved_on_windows(sluicemq, gateways, toml, encoding):
+    text = GATEWAY + 'denied_filters = ["#", "küche"]\n[[gateway.auto_subscribe]]\nfilter = "news"\n'
+    assert not sluicemq("gateway", "--config", toml(text.replace("\n", "\r\n"), encoding)).err
+    assert (gateways[0].denied_filters, gateways[0].auto_subscribe[0].filter) == ("#,küche", "news")
+
+
+def test_authentication_in_the_file_overrides_the_database_and_an_empty_variable(
+    sluicemq, gateways, toml, monkeypatch
+):
+    monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "")
+    text = (
+        '[auth]\nproviders = ["http"]\n[auth.http]\nurl = "http://127.0.0.1:1"\nheaders = {X-Token = "hush"}'
+    )
+    sluicemq("gateway", "--config", toml(GATEWAY + text))
+    assert gateways[0].asks_who
+    http = load_settings([], {"http": {"url": "http://127.0.0.1:2", "timeout": 1}}).http
+    assert (http.url, http.timeout) == ("http://127.0.0.1:1", 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        pytest.param("database = hush", "is not valid TOML: Invalid value (at line 1", id="syntax"),
+        ("gateway = 1", "must be a table"),
+        ("kafka = 9092", "must be text"),
+        (f"{GATEWAY}port = 70000", "Invalid setting: gateway.port in /"),
+    ],
+)
+def test_errors(sluicemq, toml, text, error):
+    assert error in sluicemq("gateway", "--config", toml(text), status=2).err
+
+
+def test_a_missing_file(sluicemq, tmp_path):
+    assert "cannot be read" in sluicemq("submit", "router", "--config", tmp_path / "none", status=2).err
+
+
+def test_identity_commands(sluicemq, toml, tmp_path):
+    sluicemq("credentials", "list", "--config", toml(f'database = "sqlite:///{tmp_path}/identity.db"'))
+    assert (tmp_path / "identity.db").exists()
+
+
+def test_up_reads_its_table_and_passes_the_file_on(sluicemq, toml, monkeypatch):
+    stacks = []
+
+    def record(options, _report):
+        stacks.append(options)
+        raise AdminError("recorded")
+
+    monkeypatch.setattr("admin.cli.up.embedded_stack", record)
+    monkeypatch.setattr("admin.cli.up.STOP_SIGNALS", ())
+    file = toml(f"{GATEWAY}[up]\ngateways = 3\nadmin = false\nport = 1")
+    assert "embedded Kafka" in sluicemq("up", "--port", 0, "--config", file, status=1).err
+    [stack] = stacks
+    assert (stack.gateways, stack.administration, stack.port, stack.kafka) == (3, False, 0, None)
+    assert os.environ["SLUICEMQ_CONFIG"] == str(file)
+
+
+def test_help_shows_no_secret(sluicemq, toml):
+    assert "--config" in sluicemq("up", "--config", toml('message_store = "hush"'), "--help").out
+
+
+def test_show(sluicemq, toml, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_DATABASE", "postgresql://anna:hush@db/mq")
+    file = toml(f'{GATEWAY}[auth.jwt]\nsecret = "hush"\n[router]\nbatch_seconds = 7')
+    rows = json.loads(sluicemq("config", "show", "--json", "--config", file).out)
+    shown = {row["key"]: (row["value"], row["source"]) for row in rows}
+    assert shown["database"] == ("postgresql://anna:***@db/mq", "environment")
+    assert shown["auth.jwt.secret"] == ("***", "file")
+    assert shown["router.batch_seconds"] == (7, "file")
+    assert shown["gateway.port"] == (1883, "default")
+    monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRT", "hush")
+    output = sluicemq("config", "show", "--changed", "--config", file, status=2)
+    assert "gateway.node" in output.out
+    assert "gateway.port" not in output.out

@@ -1,0 +1,93 @@
+"""`--config` of the Spark jobs."""
+
+import json
+import re
+
+import pytest
+import typer
+
+from admin.cli.config_option import table_flags
+from admin.cli.main import app
+from configuration.sources import select_file
+from configuration.startup import SHARED_FLAGS
+from configuration.unknown_names import unknown_names
+from routing import job as router
+from sinks import job as sink
+from sinks import several
+from sinks.archive import job as archive
+from sinks.messages import job as messages
+
+FILE = """
+kafka = ["a:1", "b:1"]
+topic_prefix = "file"
+database = "sqlite:///identity.db"
+store = "sqlite:///store.db"
+message_store = "sqlite:///messages.db"
+[router]
+checkpoint = "here"
+batch_seconds = 7
+[sink]
+limit = 5
+[archive]
+archive = "there"
+format = "delta"
+"""
+
+
+def test_one_file_serves_all_jobs(toml, capsys):
+    config = ["--config", str(toml(FILE))]
+    routed = router.parse_arguments(config)
+    assert (routed.kafka.bootstrap, routed.checkpoint, routed.batch_seconds) == ("a:1,b:1", "here", 7)
+    assert sink.parse_arguments(config).store.limits.messages == 5
+    assert archive.parse_arguments(config).format == "delta"
+    assert messages.parse_arguments(config).format.url == "sqlite:///messages.db"
+    assert len(several.parse_arguments(config)[0]) == 2
+    assert capsys.readouterr().err == ""
+
+
+def test_flag_then_environment_then_file(toml, monkeypatch):
+    config = ["--config", str(toml(FILE))]
+    assert router.parse_arguments(config).topics.prefix == "file"
+    monkeypatch.setenv("TB_KAFKA_TOPIC_PREFIX", "environment")
+    assert router.parse_arguments(config).topics.prefix == "environment"
+    assert router.parse_arguments(["--topic-prefix", "flag", *config]).topics.prefix == "flag"
+
+
+def test_up_can_withhold_a_setting_from_a_child(toml, monkeypatch):
+    monkeypatch.setenv("SLUICEMQ_CONFIG", str(toml(f'kafka_config = "missing"\n{FILE}')))
+    monkeypatch.setenv("SLUICEMQ_KAFKA_CONFIG", "")
+    monkeypatch.setenv("SLUICEMQ_MESSAGE_STORE", "")
+    assert len(several.parse_arguments([])[0]) == 1
+
+
+def test_several_sinks_warn_once_in_the_log_format(toml, capsys):
+    several.parse_arguments(["--config", str(toml(f"colour = 1\n{FILE}")), "--log-format", "json"])
+    assert "Unknown setting colour" in json.loads(capsys.readouterr().err)["message"]
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ('kafka_conifg = "x"', "did you mean kafka_config"),
+        ('router.chekpoint = "x"', "did you mean router.checkpoint?"),
+        ('router.trigger = "never"', "invalid choice: 'never'"),
+        ('router.hooks = ["a"]', "takes a single value"),
+    ],
+)
+def test_errors(toml, capsys, text, error):
+    with pytest.raises(SystemExit, match="2"):
+        router.parse_arguments(["--config", str(toml(text))])
+    assert error in capsys.readouterr().err
+
+
+def test_no_valid_flag_in_the_file_stops_another_component(toml, capsys):
+    tables = table_flags(typer.Context(typer.main.get_command(app)))
+    jobs = {"router": router, "sink": sink, "sinks": several, "archive": archive, "messages": messages}
+    for table, job in jobs.items():
+        with pytest.raises(SystemExit):
+            job.parse_arguments(["--help"])
+        flags = re.findall(r"^  __(\w+)", capsys.readouterr().out.replace("-", "_"), re.MULTILINE)
+        tables[table] = set(flags) - {*SHARED_FLAGS, "config"}
+    assert all(tables.values())
+    select_file(toml("".join(f"{table}.{flag} = 1\n" for table in tables for flag in tables[table])))
+    assert unknown_names({}) == []
