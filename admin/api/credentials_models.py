@@ -9,10 +9,15 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr
 from identity.answers import ClientType, Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
 from identity.passwords import hash_password, scram_verifiers
+from identity.rules import syntax_warnings
 
 
 class RulesModel(BaseModel):
-    """What clients may do; null allows everything, an empty list nothing."""
+    """What clients may do; null allows everything, an empty list nothing.
+
+    A rule is an RE2 pattern (`sensors/.*`), an allowed MQTT filter (`(?filter)sensors/#`) or a denied one
+    (`(?deny)sensors/secret/#`).
+    """
 
     model_config = ConfigDict(extra="forbid")  # A misspelled field would otherwise allow everything.
 
@@ -101,6 +106,8 @@ class CredentialsModel(BaseModel):
     is_pattern: bool = False
     has_password: bool
     rules: RulesModel
+    warnings: list[str]
+    """RE2 patterns that look like MQTT filters."""
 
     @classmethod
     def of(cls, one: Credentials) -> CredentialsModel:
@@ -121,7 +128,9 @@ class CredentialsModel(BaseModel):
             case ScramCredentials():
                 has_password = True
                 names = {"username": one.username}
-        return cls.model_validate({**shown, **names, "has_password": has_password})
+        return cls.model_validate(
+            {**shown, **names, "has_password": has_password, "warnings": syntax_warnings(one.rules)}
+        )
 
     def holds(self, text: str) -> bool:
         """Whether any of its names holds a text, whatever its case."""

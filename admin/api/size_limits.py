@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from admin.api.caller import sent_token
 from admin.api.problems import ProblemError, problem
+from identity.csv_rows import MAX_IMPORT_BYTES
 from identity.errors import DatabaseUnavailableError
 from identity.logins import Logins
 from identity.roles import Role
@@ -24,7 +25,7 @@ from identity.roles import Role
 MAX_ANONYMOUS_BYTES = 64 << 10
 """The longest login takes 15 KiB if JSON escapes every character."""
 MAX_VIEWER_BYTES = 1 << 20
-MAX_OPERATOR_BYTES = 17 << 20
+MAX_OPERATOR_BYTES = MAX_IMPORT_BYTES + (1 << 20)
 """Fits the largest import file in a multipart upload, and a 1 MiB payload that JSON escapes to 6 MiB."""
 
 _LINGER_SECONDS = 5.0

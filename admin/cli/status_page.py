@@ -54,6 +54,7 @@ class Page:
             _nodes(nodes, width),
         ]
         parts += [Text.assemble(("! ", _BAD), plain(warning)) for warning in overview.warnings]
+        parts += [Text.assemble(("! ", "yellow"), plain(warning)) for warning in overview.security_warnings]
         return Group(*parts)
 
     def _numbers(self, overview: Overview, router: RouterDetails, width: int) -> Table:

@@ -5,14 +5,18 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import Annotated, Literal
 
-from fastapi import APIRouter, Body
+from fastapi import APIRouter, Body, Response
 from pydantic import BaseModel
 
 from admin.api.caller import Operator, Parts, Viewer
 from admin.api.credentials_models import CredentialsModel, GivenBasic, GivenCredentials, RulesModel
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.path_names import PathName
-from identity.credentials_file import read_credentials
+from admin.api.problems import ProblemError
+from contracts.text_files import MIB, TextFileError, decode_text
+from identity import credentials_file
+from identity.credentials_export import export_credentials
+from identity.csv_rows import MAX_IMPORT_BYTES
 from identity.errors import InvalidError
 from identity.rules import Permissions
 
@@ -20,10 +24,14 @@ router = APIRouter(tags=["credentials"])
 
 
 class Imported(BaseModel):
-    """What an import has done."""
+    """What an import changed, or would change in a dry run."""
 
     added: int
     replaced: int
+    widened: list[str]
+    """Changes that may allow something that the stored credentials did not."""
+    warnings: list[str]
+    """Entries that were accepted but may be mistakes."""
 
 
 class AuthorizationQuestion(BaseModel):
@@ -66,16 +74,39 @@ def add_credentials(given: GivenCredentials, _: Operator, parts: Parts) -> Crede
 
 @router.post("/credentials/import")
 def import_credentials(
-    file: Annotated[str, Body(media_type="text/csv")],
     _: Operator,
     parts: Parts,
+    file: Annotated[bytes, Body(media_type="text/csv")] = b"",
     allow_no_password: bool = False,
+    dry_run: bool = False,
 ) -> Imported:
-    """Add all credentials of a CSV file, or none; those whose name is there already are replaced."""
-    added, replaced = parts.credentials.put(
-        read_credentials(file.splitlines(keepends=True)), allow_no_password=allow_no_password
+    """Add or update all credentials of a CSV file, or none. Missing columns keep their stored values."""
+    if len(file) > MAX_IMPORT_BYTES:
+        raise ProblemError(
+            HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+            f"the file exceeds the limit of {MAX_IMPORT_BYTES // MIB} MiB: split it",
+        )
+    try:
+        text = decode_text(file)
+    except TextFileError as error:
+        raise InvalidError(str(error)) from error
+    report = credentials_file.import_credentials(
+        parts.credentials, text, allow_no_password=allow_no_password, dry_run=dry_run
     )
-    return Imported(added=added, replaced=replaced)
+    return Imported.model_validate(report, from_attributes=True)
+
+
+@router.get("/credentials.csv", response_class=Response)  # Any path under /credentials/ is a possible name.
+def download_credentials(_: Viewer, parts: Parts) -> Response:
+    """Export all credentials, without secrets, as CSV that is safe to open in a spreadsheet."""
+    return Response(
+        export_credentials(parts.credentials.list()).encode("utf-8-sig"),  # Excel needs the byte order mark.
+        media_type="text/csv",
+        headers={
+            "Content-Disposition": 'attachment; filename="credentials.csv"',
+            "Cache-Control": "no-store",
+        },
+    )
 
 
 @router.get("/credentials/{name}")

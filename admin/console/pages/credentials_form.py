@@ -11,13 +11,23 @@ from admin.api.path_names import encode_name
 from admin.console.fields import choice_field, lines_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
+from identity.filter_rules import DENY, FILTER, split_rule
 
 _KINDS = {
     "basic": "Basic: client ID, user name, password",
     "x509": "X.509: the certificate's common name",
     "scram": "SCRAM: a password that is never sent",
 }
-_ALLOWED = {"everything": "Everything", "patterns": "What a pattern matches", "nothing": "Nothing"}
+_ALLOWED = {
+    "everything": "Everything",
+    "filters": "What an MQTT filter matches",
+    "patterns": "What a pattern matches",
+    "nothing": "Nothing",
+}
+_HINTS = {
+    "filters": f"One per line, such as sensors/${{clientid}}/#. Start a line with {DENY} to deny its topics.",
+    "patterns": "One RE2 pattern per line, matching the whole topic, such as sensors/${username}/.*",
+}
 
 
 class CredentialsForm:
@@ -101,25 +111,33 @@ class CredentialsForm:
 
 
 class _RuleField:
-    """What is allowed: everything, nothing, or what patterns match."""
+    """The rules of one action. A list that mixes patterns and filters is edited as patterns, with its markers."""
 
-    def __init__(self, label: str, patterns: list[str] | None) -> None:
-        allowed = "everything" if patterns is None else "patterns" if patterns else "nothing"
+    def __init__(self, label: str, rules: list[str] | None) -> None:
+        shown = rules or []
+        if not rules:
+            allowed = "everything" if rules is None else "nothing"
+        elif all(split_rule(rule)[0] for rule in rules):
+            allowed, shown = "filters", [rule.removeprefix(FILTER) for rule in rules]
+        else:
+            allowed = "patterns"
+        text = "\n".join(shown)
+        self._stored, self._initial = rules, (allowed, text)
         self._choice = choice_field(label, _ALLOWED, allowed)
-        self._lines = lines_field(
-            f"{label}: patterns",
-            "\n".join(patterns or []),
-            rows=3,
-            hint="One a line, each for the whole of it, as sensors/.* ; ${clientid} and ${username} stand for its own.",
-        )
-        self._lines.bind_visibility_from(self._choice, "value", value="patterns")
+        self._lines = {
+            syntax: lines_field(f"{label}: {syntax}", text if syntax == allowed else "", rows=3, hint=hint)
+            for syntax, hint in _HINTS.items()
+        }
+        for syntax, field in self._lines.items():
+            field.bind_visibility_from(self._choice, "value", value=syntax)
 
     def given(self) -> list[str] | None:
-        """As the API takes it."""
-        match self._choice.value:
-            case "everything":
-                return None
-            case "nothing":
-                return []
-            case _:
-                return typed_lines(self._lines.value)
+        """The rules as the API takes them."""
+        allowed = self._choice.value
+        if allowed not in self._lines:
+            return None if allowed == "everything" else []
+        text = self._lines[allowed].value
+        if (allowed, text) == self._initial:
+            return self._stored  # Parsing would alter rules that contain line breaks or end in a space.
+        marker = FILTER if allowed == "filters" else ""
+        return [line if split_rule(line)[0] else marker + line for line in typed_lines(text)]

@@ -55,7 +55,7 @@ async def overview(view: View) -> None:
             problem = sentence(answer.detail)
         said.clear()
         with said:
-            for text in [problem] if problem else found["warnings"]:
+            for text in [problem] if problem else [*found["warnings"], *found["security_warnings"]]:
                 notice(text, "bad" if problem else "warn")
         if problem is None:
             _show_figures(figures, found)

@@ -62,7 +62,7 @@ def test_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("given", "status", "says"),
     [
-        ({**SENSORS, "name": ""}, 422, "empty"),
+        ({**SENSORS, "name": ""}, 422, "no header"),
         ({**SENSORS, "rules": {"publish": ["("]}}, 422, "pattern"),
         ({**SENSORS, "passwort": "x"}, 422, "passwort"),
         ({"kind": "basic", "name": "n", "username": "u"}, 422, "no_password"),
@@ -91,7 +91,7 @@ def test_pages_and_search(admin: TestClient) -> None:
     answer = admin.post(
         "/credentials/import", content="\n".join(lines), headers=headers, params={"allow_no_password": True}
     )
-    assert answer.json() == {"added": 30, "replaced": 0}
+    assert (answer.json()["added"], answer.json()["replaced"]) == (30, 0)
     found = admin.get("/credentials", params={"search": "uSER2", "offset": 1, "limit": 3}).json()
     assert found["total"] == 11
     assert [one["name"] for one in found["items"]] == ["n20", "n21", "n22"]
@@ -107,3 +107,39 @@ def test_may_this_client_do_that(admin: TestClient) -> None:
         assert answer.json() == {"allowed": expected is not None, "rule": expected}
     answer = admin.post("/authorization-test", json={**asked, "action": "subscribe", "topic": "sensors/c1/t"})
     assert not answer.json()["allowed"]
+
+
+def test_a_dry_run_reports_widened_rights_and_stores_nothing(admin):
+    admin.post("/credentials/import", content="Name,Username,Password,Publish filters\nü,u,secret,a/+")
+    wider = "Name\tPublish filters\r\nü\ta/#".encode("utf-16")
+    question = {"credentials": "ü", "client_id": "c", "action": "publish", "topic": "a/b/c"}
+    for dry_run in (True, False):
+        report = admin.post("/credentials/import", content=wider, params={"dry_run": dry_run}).json()
+        assert report["widened"] == ["line 2: 'ü' may publish to a/#"]
+        assert admin.post("/authorization-test", json=question).json()["allowed"] is not dry_run
+
+
+def test_an_unreadable_import_names_the_cause(admin):
+    for content, status, cause in (
+        ("Name\nü".encode("latin-1"), 422, "not UTF-8 at line 2"),
+        (b"", 422, "no header"),
+        (b"a" * ((16 << 20) + 1), 413, "16 MiB"),
+    ):
+        answer = admin.post("/credentials/import", content=content)
+        assert answer.status_code == status
+        assert cause in answer.json()["detail"]
+
+
+def test_a_pattern_that_looks_like_a_filter_gets_a_warning(admin):
+    given = {"kind": "x509", "name": "a", "common_name": "a", "rules": {"publish": ["a/#", "(?filter)b/#"]}}
+    [warning] = admin.post("/credentials", json=given).json()["warnings"]
+    assert "a/#" in warning
+
+
+def test_an_export_has_no_secrets_and_imports_unchanged(admin):
+    given = {"kind": "basic", "name": "=ü", "username": "u", "password": "secret"}
+    created = admin.post("/credentials", json=given).json()
+    exported = admin.get("/credentials.csv")
+    assert "argon2" not in exported.text
+    assert admin.post("/credentials/import", content=exported.content).json()["replaced"] == 1
+    assert admin.get("/credentials").json()["items"] == [created]

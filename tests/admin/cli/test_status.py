@@ -178,3 +178,11 @@ def test_a_kafka_that_is_not_there() -> None:
     assert done.returncode == 1
     assert "127.0.0.1:1" in done.stderr
     assert "Traceback" not in done.stderr
+
+
+def test_a_security_warning_is_shown_without_changing_the_exit_status(monkeypatch):
+    played = whole()
+    played.states.say(replace(GATEWAY, unauthenticated_listeners=("0.0.0.0:1883",)))
+    exit_status, text = run(played, monkeypatch, "--once")
+    assert exit_status == 0
+    assert "0.0.0.0:1883 without authentication" in text

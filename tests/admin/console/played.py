@@ -94,11 +94,12 @@ def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[Failin
     parts.states.say(
         parts.other("gw3", at_ms=round(time.time() * 1000), started_at_ms=began_ms, is_stopped=True)
     )
+    exposed = ("0.0.0.0:1883",) if failing else ()
     for number in range(10**9):
         at_ms = round(time.time() * 1000)
         rates = Rates(100.0 + number % 7, 200.0 + number % 5, 0.0)
         parts.states.say(
-            replace(gateway, at_ms=at_ms, messages=rates, failing=failing),
+            replace(gateway, at_ms=at_ms, messages=rates, failing=failing, unauthenticated_listeners=exposed),
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
             replace(router, at_ms=at_ms, failing=failing),
             replace(SINK, at_ms=at_ms, failing=failing),

@@ -154,6 +154,7 @@ def test_failing_components(visit):
     page = visitor.page
     for component in ("Gateway gw1", "The router", "Sink sluicemq-sink"):
         expect(page.get_by_text(f"{component} fails its work check: it has stalled.")).to_be_visible()
+    expect(page.get_by_text("0.0.0.0:1883 without authentication")).to_be_visible()
     expect(page.get_by_text("Failing", exact=True)).to_be_visible()
     visitor.go("/nodes")
     expect(visitor.row("gw1")).to_contain_text("Failing")

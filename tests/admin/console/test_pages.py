@@ -8,7 +8,9 @@ import pytest
 from playwright.sync_api import expect
 
 from bench.browser import PATIENCE_MS
+from identity.credentials import X509Credentials
 from identity.roles import Role
+from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
 
 pytestmark = pytest.mark.timeout(600)
@@ -188,3 +190,34 @@ def test_the_theme_stays(visit: Visit) -> None:
     page.wait_for_function("document.cookie.includes('sluicemq_theme=dark')")
     visitor.go("/tokens")
     expect(page.locator("body")).to_have_class(re.compile("body--dark"))
+
+
+@pytest.mark.system
+def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
+    stored = StoredCredentials(console.database)
+    stored.add(X509Credentials(name="hall/1", common_name="hall"))
+    visitor = visit(Role.OPERATOR, "/credentials?search=hall")
+    visitor.button("Change: hall/1").click()
+    form = visitor.dialog()
+    form.get_by_label("May publish to", exact=True).click()
+    visitor.page.get_by_role("option", name="What an MQTT filter matches").click()
+    form.get_by_label("May publish to: filters").fill("hall/+")
+    form.get_by_role("button", name="Save").click()
+    expect(form).to_be_hidden()
+
+    visitor.button("Import").click()
+    wider = "Name\tPublish filters\nhall/1\thall/#".ljust(100_000, "\n").encode("utf-16")
+    form.locator("input[type=file]").set_input_files(
+        {"name": "a.txt", "mimeType": "text/plain", "buffer": wider}
+    )
+    expect(form).to_contain_text("Loaded a.txt")
+    form.get_by_role("button", name="Import").click()
+    expect(form).to_contain_text("'hall/1' may publish to hall/#")
+    assert stored.get("hall/1").rules.publish == ("(?filter)hall/+",)
+    form.get_by_role("button", name="Import").click()
+    expect(form).to_be_hidden()
+    assert stored.get("hall/1").rules.publish == ("(?filter)hall/#",)
+
+    visitor.button("Remove: hall/1").click()
+    visitor.dialog().get_by_role("button", name="Remove").click()
+    expect(visitor.row("hall/1")).to_be_hidden()
