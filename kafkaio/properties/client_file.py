@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from contracts.text_files import TextFileError
 from kafkaio.errors import KafkaConfigError
 from kafkaio.properties.parsing import Properties
 from kafkaio.properties.sasl import read_login
@@ -53,6 +54,8 @@ def read_client_file(path: Path) -> dict[str, Any]:
         return _read(Properties(path))
     except OSError as error:
         raise KafkaConfigError(f"Kafka config: cannot read {error.filename}: {error.strerror}.") from None
+    except TextFileError as error:
+        raise KafkaConfigError(f"Kafka config: {error}.") from None
     except KafkaConfigError as error:
         raise KafkaConfigError(f"Kafka config {path}: {error}.") from None
 

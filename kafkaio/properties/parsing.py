@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Collection
 from pathlib import Path
 
 import javaproperties
 
+from contracts.text_files import read_text
 from kafkaio.errors import KafkaConfigError
 
 # librdkafka's files have no escapes: a backslash in one of its credentials is a backslash.
@@ -64,12 +64,7 @@ class Properties:
 
 
 def _read_text(path: Path) -> str:
-    data = path.read_bytes()
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    try:
-        text = data.decode("utf-16" if is_utf16 else "utf-8-sig")
-    except UnicodeDecodeError:
-        text = data.decode("latin-1")  # Java's traditional encoding of properties
-    if "\0" in text or text.lstrip().startswith(("-----BEGIN", "{")):
+    text = read_text(path, fallback="latin-1")  # Java's traditional encoding of properties
+    if text.lstrip().startswith(("-----BEGIN", "{")):
         raise KafkaConfigError("not a properties file; expected lines such as security.protocol=SASL_SSL")
     return text

@@ -15,10 +15,12 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.hazmat.primitives.serialization import pkcs12
 
+from contracts.text_files import MIB, decode_text
 from kafkaio.errors import KafkaConfigError
 from kafkaio.properties.parsing import Properties
 from kafkaio.security import Secret, Tls
 
+_MAX_STORE_BYTES = 16 * MIB
 _JKS_MAGIC = (b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")  # JKS and JCEKS
 _PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z ]+-----)([^-]*)(-----END [A-Z ]+-----)")
 
@@ -116,15 +118,20 @@ def _inline_stores(properties: Properties, key_password: str | None, *names: str
 
 
 def _file_store(path: Path, store_password: str | None, key_password: str | None) -> _Store:
-    data = path.read_bytes()
+    with path.open("rb") as file:
+        data = file.read(_MAX_STORE_BYTES + 1)
+    if len(data) > _MAX_STORE_BYTES:
+        raise KafkaConfigError(
+            f"{path} is larger than {_MAX_STORE_BYTES // MIB} MiB; use a PEM or PKCS12 file"
+        )
     if data.startswith(_JKS_MAGIC):
         source, target = shlex.quote(str(path)), shlex.quote(f"{path}.p12")
         raise KafkaConfigError(
             f"{path} is a JKS store, which only Java can read; convert it with `keytool -importkeystore "
             f"-srckeystore {source} -destkeystore {target} -deststoretype PKCS12` and use the new file"
         )
-    if b"-----BEGIN" in data:
-        return _pem_store(str(path), data, key_password)
+    if b"-----BEGIN" in data.replace(b"\0", b""):  # also finds it in UTF-16
+        return _pem_store(str(path), decode_text(data, str(path), fallback="latin-1").encode(), key_password)
     try:
         key, own, others = pkcs12.load_key_and_certificates(
             data, store_password.encode() if store_password else None

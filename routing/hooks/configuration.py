@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from contracts.routed_record import MAX_RULES
+from contracts.text_files import MIB, TextFileError, read_text
 from routing.errors import HooksError
 
 
@@ -195,6 +196,6 @@ def _repeated(values: Iterable[object]) -> object | None:
 
 def _text(file: Path) -> str:
     try:
-        return file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        raise HooksError(f"{file} cannot be read: {error}") from None
+        return read_text(file, 16 * MIB)
+    except TextFileError as error:
+        raise HooksError(str(error)) from None
