@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from sqlalchemy import delete, select
+from sqlalchemy import delete, insert, select
 
 from identity.block_list import Block, Subject
 from identity.credentials_row import key_of
-from identity.database import Database, Group
+from identity.database import BATCH_ROWS, Database, Group
 from identity.errors import NotThereError
 from identity.models import BlockedRow
 
@@ -41,11 +41,22 @@ class BlockedClients:
         checked = [block.checked() for block in blocks]
         now = self._database.now_ms()
         with self._database.changing(Group.BLOCKED) as (session, _):
-            for block in checked:
-                row = BlockedRow(entry_key=_key(block), created_at=now)
-                row.subject, row.value, row.is_pattern = block.subject, block.value, block.is_pattern
-                row.reason, row.expires_at = block.reason, block.expires_at_ms
-                session.merge(row)
+            for start in range(0, len(checked), BATCH_ROWS):
+                batch = {_key(block): block for block in checked[start : start + BATCH_ROWS]}
+                session.execute(delete(BlockedRow).where(BlockedRow.entry_key.in_(list(batch))))
+                rows = [
+                    {
+                        "entry_key": key,
+                        "created_at": now,
+                        "subject": block.subject,
+                        "value": block.value,
+                        "is_pattern": block.is_pattern,
+                        "reason": block.reason,
+                        "expires_at": block.expires_at_ms,
+                    }
+                    for key, block in batch.items()
+                ]
+                session.connection().execute(insert(BlockedRow), rows)
         return len(checked)
 
     def remove(self, block: Block) -> None:

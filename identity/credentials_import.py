@@ -5,6 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+from identity.answers import Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, check_credentials
 from identity.credentials_row import lookup_key
 from identity.errors import AlreadyThereError, InvalidError
@@ -12,6 +13,9 @@ from identity.import_report import ImportReport, widened_credentials
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import Action, patterns_of, syntax_warnings
 from identity.stored_credentials import StoredCredentials
+
+MAX_IMPORT_RULES = 500_000
+"""Bounds memory: a short rule takes far more space there than in the file."""
 
 _HASHING_THREADS = 4  # each takes 19 MiB
 _HASHING_BATCH = 100  # bounds the pending futures
@@ -28,7 +32,9 @@ class CredentialsImport:
         self._allow_no_password = allow_no_password
         self._owners = {lookup_key(one): one.name for one in self.stored.values()}
         self._lines: dict[str, int] = {}
-        self._entries: list[tuple[Credentials, str]] = []
+        self._entries: dict[str, Credentials] = {}
+        self._passwords: dict[str, str] = {}
+        self._rule_count = 0
 
     def add(self, line: int, credentials: Credentials, password: str = "") -> None:
         """Validate one entry; `password` is its new password, if any.
@@ -47,7 +53,10 @@ class CredentialsImport:
         if not password and _is_open(credentials):
             self._check_open(before, credentials)
         self._claim_client(before, credentials)
-        self._entries.append((credentials, password))
+        self._count_rules(credentials.rules)
+        self._entries[name] = credentials
+        if password:
+            self._passwords[name] = password
         self.report.warnings += (f"line {line}: {text}" for text in syntax_warnings(credentials.rules))
         if before is not None and (changes := "; ".join(widened_credentials(before, credentials))):
             self.report.widened.append(f"line {line}: {name!r} {changes}")
@@ -58,19 +67,30 @@ class CredentialsImport:
         Raises:
             AlreadyThereError: Somebody changed one of these credentials during the import.
         """
-        new = [one for one, _ in self._entries if one.name not in self.stored]
+        new = [one for one in self._entries.values() if one.name not in self.stored]
         self.report.added, self.report.replaced = len(new), len(self._entries) - len(new)
         for action in Action:
             if count := sum(patterns_of(one.rules, action) is None for one in new):
                 self.report.warnings.append(f"{count} of the new credentials may {action} to everything")
         if not dry_run:
-            hashed: list[Credentials] = []
-            with ThreadPoolExecutor(_HASHING_THREADS) as pool:
-                for start in range(0, len(self._entries), _HASHING_BATCH):
-                    batch = self._entries[start : start + _HASHING_BATCH]
-                    hashed += pool.map(lambda entry: with_password(*entry), batch)
-            self._repository.put(hashed, allow_no_password=True, expected=self.stored)
+            self._hash_passwords()
+            self._repository.put_if_unchanged(list(self._entries.values()), self.stored)
         return self.report
+
+    def _hash_passwords(self) -> None:
+        names = list(self._passwords)
+        with ThreadPoolExecutor(_HASHING_THREADS) as pool:
+            for start in range(0, len(names), _HASHING_BATCH):
+                batch = names[start : start + _HASHING_BATCH]
+                for one in pool.map(
+                    lambda name: with_password(self._entries[name], self._passwords[name]), batch
+                ):
+                    self._entries[one.name] = one
+
+    def _count_rules(self, rules: Rules) -> None:
+        self._rule_count += len(rules.publish or ()) + len(rules.subscribe or ())
+        if self._rule_count > MAX_IMPORT_RULES:
+            raise InvalidError(f"the import has more than {MAX_IMPORT_RULES:,} rules: split the file")
 
     def _check_open(self, before: Credentials | None, after: Credentials) -> None:
         was_open = before is not None and _is_open(before) and lookup_key(before) == lookup_key(after)

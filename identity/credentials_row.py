@@ -71,23 +71,26 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
 
 def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
     """Make a row hold credentials, whatever it held before."""
-    row.name = credentials.name
-    row.kind, row.lookup_key = credentials.kind, lookup_key(credentials)
-    row.client_type = credentials.client_type
-    row.publish_rules = _encode_patterns(credentials.rules.publish)
-    row.subscribe_rules = _encode_patterns(credentials.rules.subscribe)
-    row.revision = revision
-    row.client_id = row.username = row.password_hash = row.common_name = row.verifiers = None
-    row.is_pattern = False
-    match credentials:
-        case BasicCredentials():
-            row.client_id, row.username = credentials.client_id, credentials.username
-            row.password_hash = credentials.password_hash
-        case X509Credentials():
-            row.common_name, row.is_pattern = credentials.common_name, credentials.is_pattern
-        case ScramCredentials():
-            row.username = credentials.username
-            row.verifiers = encode_verifiers(credentials.verifiers)
+    for column, value in columns(credentials, revision).items():
+        setattr(row, column, value)
+
+
+def columns(credentials: Credentials, revision: int) -> dict[str, Any]:
+    """The value of every column except the id. Columns of other kinds are null."""
+    optional = ("client_id", "username", "password_hash", "common_name")
+    return {column: getattr(credentials, column, None) for column in optional} | {
+        "name": credentials.name,
+        "kind": credentials.kind,
+        "lookup_key": lookup_key(credentials),
+        "client_type": credentials.client_type,
+        "is_pattern": isinstance(credentials, X509Credentials) and credentials.is_pattern,
+        "verifiers": encode_verifiers(credentials.verifiers)
+        if isinstance(credentials, ScramCredentials)
+        else None,
+        "publish_rules": _encode_patterns(credentials.rules.publish),
+        "subscribe_rules": _encode_patterns(credentials.rules.subscribe),
+        "revision": revision,
+    }
 
 
 def _encode_patterns(patterns: tuple[str, ...] | None) -> str | None:

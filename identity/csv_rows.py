@@ -21,6 +21,7 @@ Row = dict[str, str]
 
 _MAX_ROW_LENGTH = MIB  # the csv module limits the size of a cell, but not the number of cells
 _HEADER_SEARCH_LINES = 20
+_FREE_TEXT = ("description", "reason")
 _SEPARATORS = ",;\t|"
 _BOOLEANS = {"": False, "false": False, "no": False, "0": False, "true": True, "yes": True, "1": True}
 _Choice = TypeVar("_Choice", bound=StrEnum)
@@ -51,12 +52,16 @@ def read_rows(
     _check_titles(text, header, warnings)
     for count, (number, source, cells) in enumerate(_records(text, header), 1):
         check_row_count(count)
-        if len(cells) > 1 and list(map(_fold, cells)) == list(map(_fold, header.columns)):
+        if len(cells) > 1 and all(
+            _fold(cell) == _fold(column) for cell, column in zip_longest(cells, header.columns, fillvalue="")
+        ):
             continue  # concatenated files repeat their header
         row = {}
         for position, (column, cell) in enumerate(zip_longest(header.columns, cells, fillvalue=""), 1):
             if column:
                 row[column], note = _trim(column, cell, source, header.separator)
+                if column not in _FREE_TEXT and not row[column].isprintable():
+                    note = "contains an invisible or control character"
                 if note:
                     warnings.append(f"line {number}: {column.replace('_', ' ')}: {note}")
             elif cell.strip():

@@ -19,6 +19,9 @@ from identity.errors import DatabaseUnavailableError
 from identity.models import RevisionRow
 from stores import sql_engine
 
+BATCH_ROWS = 500
+"""Rows in one statement; below SQLite's limit on bound values."""
+
 _REVISIONS = select(RevisionRow.table_group, RevisionRow.revision)
 
 

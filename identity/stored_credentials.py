@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from sqlalchemy import Select, bindparam, delete, exc, select
+from sqlalchemy import Select, bindparam, delete, exc, insert, select, update
 from sqlalchemy.orm import Session
 
 from identity.answers import Rules
@@ -17,12 +17,11 @@ from identity.credentials import (
     X509Credentials,
     check_credentials,
 )
-from identity.credentials_row import basic_key, read, scram_key, write
-from identity.database import Database, Group
+from identity.credentials_row import basic_key, columns, read, scram_key, write
+from identity.database import BATCH_ROWS, Database, Group
 from identity.errors import AlreadyThereError, InvalidError, NotThereError
 from identity.models import CredentialsRow, RevisionRow
 
-_BATCH_ROWS = 500  # below SQLite's limit on the values in one statement
 # Made once, and without the mapping: at each CONNECT, making them would take longer than the database does.
 _BASIC = (
     select(RevisionRow.revision.label("of_all"), *CredentialsRow.__table__.columns)
@@ -87,9 +86,9 @@ class StoredCredentials:
         wanted = list(ids)
         found: dict[int, Credentials] = {}
         with self._database.reading() as session:
-            for start in range(0, len(wanted), _BATCH_ROWS):
+            for start in range(0, len(wanted), BATCH_ROWS):
                 chosen = select(CredentialsRow).where(
-                    CredentialsRow.id.in_(wanted[start : start + _BATCH_ROWS])
+                    CredentialsRow.id.in_(wanted[start : start + BATCH_ROWS])
                 )
                 found |= {row.id: read(row) for row in session.scalars(chosen)}
         return found
@@ -97,8 +96,8 @@ class StoredCredentials:
     def list(self) -> list[Credentials]:
         """All, by name."""
         with self._database.reading() as session:
-            chosen = select(CredentialsRow).order_by(CredentialsRow.name)
-            return [read(row) for row in session.scalars(chosen.execution_options(yield_per=_BATCH_ROWS))]
+            chosen = select(*CredentialsRow.__table__.columns).order_by(CredentialsRow.name)
+            return [read(row) for row in session.execute(chosen)]
 
     def get(self, name: str) -> Credentials:
         """Those of a name.
@@ -123,33 +122,24 @@ class StoredCredentials:
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             return _insert(session, credentials, revision)
 
-    def put(
-        self,
-        many: Iterable[Credentials],
-        *,
-        allow_no_password: bool = False,
-        expected: Mapping[str, Credentials] | None = None,
-    ) -> tuple[int, int]:
+    def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
         """Store many, all or none: those whose name is there replace what it has. Returns (added, replaced).
 
         Basic credentials without a password keep the one of those that they replace. Where there is none to keep, they
         let in whoever gives their names, which must be meant: `allow_no_password`.
 
-        `expected` is what the caller read earlier, by name. Credentials that changed since are not overwritten.
-
         Raises:
             InvalidError: Some cannot be.
-            AlreadyThereError: The client that some are for has others under another name, or `expected` is stale.
+            AlreadyThereError: The client that some are for has others, under another name.
         """
         ready = list(many)
         for credentials in ready:
             check_credentials(credentials)
         added = 0
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
-            for credentials, row in _with_rows(session, ready):
+            for credentials in ready:
+                row = session.scalars(_named(credentials.name)).one_or_none()
                 stored = None if row is None else read(row)
-                if expected is not None and stored != expected.get(credentials.name):
-                    raise AlreadyThereError(f"{credentials.name!r} changed during the import: run it again")
                 kept = _with_password_of(stored, credentials)
                 if (
                     isinstance(kept, BasicCredentials)
@@ -164,6 +154,28 @@ class StoredCredentials:
                     write(row, kept, revision)
                     _flush(session, kept.name)
         return added, len(ready) - added
+
+    def put_if_unchanged(self, many: Sequence[Credentials], expected: Mapping[str, Credentials]) -> None:
+        """Store validated credentials in bulk, all or none. `expected` is what the caller read earlier, by name.
+
+        Raises:
+            AlreadyThereError: A change since then conflicts with them.
+        """
+        conflict = AlreadyThereError("these credentials changed during the import: run it again")
+        with self._database.changing(Group.CREDENTIALS) as (session, revision):
+            revisions = {
+                row.name: row.revision
+                for row in session.execute(select(CredentialsRow.name, CredentialsRow.revision))
+            }
+            if any(
+                revisions.get(one.name) != expected[one.name].revision for one in many if one.name in expected
+            ):
+                raise conflict
+            try:
+                for start in range(0, len(many), BATCH_ROWS):
+                    _write_batch(session, many[start : start + BATCH_ROWS], expected, revision)
+            except exc.IntegrityError:
+                raise conflict from None
 
     def remove(self, name: str) -> None:
         """Remove those of a name.
@@ -200,15 +212,15 @@ def _named(name: str) -> Select[CredentialsRow]:
     return select(CredentialsRow).where(CredentialsRow.name == name)
 
 
-def _with_rows(
-    session: Session, many: Sequence[Credentials]
-) -> Iterator[tuple[Credentials, CredentialsRow | None]]:
-    """Pair credentials with their stored rows, with one query for each batch."""
-    for start in range(0, len(many), _BATCH_ROWS):
-        batch = many[start : start + _BATCH_ROWS]
-        chosen = select(CredentialsRow).where(CredentialsRow.name.in_([one.name for one in batch]))
-        rows = {row.name: row for row in session.scalars(chosen)}
-        yield from ((one, rows.get(one.name)) for one in batch)
+def _write_batch(
+    session: Session, batch: Sequence[Credentials], stored: Mapping[str, Credentials], revision: int
+) -> None:
+    if changed := [
+        columns(one, revision) | {"id": stored[one.name].id} for one in batch if one.name in stored
+    ]:
+        session.execute(update(CredentialsRow), changed)
+    if new := [columns(one, revision) for one in batch if one.name not in stored]:
+        session.connection().execute(insert(CredentialsRow), new)
 
 
 def _insert(session: Session, credentials: Credentials, revision: int) -> Credentials:

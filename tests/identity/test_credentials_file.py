@@ -97,6 +97,28 @@ def test_a_dry_run_rejects_an_invalid_file(database, lines, said):
     assert "\n" not in str(caught.value)
 
 
+def test_a_row_can_take_the_client_that_an_earlier_row_gave_up(both):
+    repository = StoredCredentials(both)
+    for rows in ("a,1\nb,2", "b,3\na,2\nc,1"):
+        import_credentials(repository, f"name,client id\n{rows}", allow_no_password=True)
+    assert [one.client_id for one in repository.list()] == ["2", "3", "1"]
+
+
+def test_the_rules_of_all_rows_are_limited(database, monkeypatch):
+    monkeypatch.setattr("identity.credentials_import.MAX_IMPORT_RULES", 3)
+    with pytest.raises(InvalidError, match="line 3: the import has more than 3 rules"):
+        import_credentials(
+            StoredCredentials(database), "name,username,password,publish filters\na,a,p,x;y\nb,b,p,x;y"
+        )
+
+
+def test_an_invisible_character_is_reported(database):
+    report = import_credentials(
+        StoredCredentials(database), "name,username,password\na,a\u200b,p", dry_run=True
+    )
+    assert "line 2: username: contains an invisible or control character" in report.warnings
+
+
 def test_an_import_does_not_undo_a_concurrent_change(database):
     repository = StoredCredentials(database)
     stored = repository.add(X509Credentials(name="a", common_name="a"))
