@@ -60,6 +60,15 @@ def due_in(topic: str) -> tuple[str, int]:
     return topic, 0
 
 
+def _property_bytes(record: PublishRecord) -> int:
+    """What the MQTT properties add to a record. The broker's own headers do not count against the packet limit."""
+    whole, bare = (
+        sum(len(name) + len(value) for name, value in publish_record.encode_headers(one))
+        for one in (record, PublishRecord(record.topic, b"", qos=record.qos, retain=record.retain))
+    )
+    return whole - bare
+
+
 class Publisher:
     """Publishes; from any thread."""
 
@@ -83,9 +92,10 @@ class Publisher:
         topic, seconds = due_in(record.topic)
         due_at_ms = epoch_ms() + seconds * 1_000
         headers = [*publish_record.encode_headers(record), delayed_record.due_header(due_at_ms)]
-        size = len(record.payload) + sum(len(name) + len(value) for name, value in headers)
-        if size + len(topic.encode()) > MAX_PACKET_BYTES:
-            raise RejectedError(f"the message is {size} bytes large: {MAX_PACKET_BYTES} is the most")
+        if (size := len(topic.encode()) + len(record.payload) + _property_bytes(record)) > MAX_PACKET_BYTES:
+            raise RejectedError(
+                f"the message has {size} bytes with its topic and properties: shorten it to {MAX_PACKET_BYTES}"
+            )
         key = delayed_record.encode_key(topic, uuid.uuid4().hex)
         try:
             count = partition_count(self._kafka, self._topic)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from fastapi.testclient import TestClient
@@ -150,3 +151,11 @@ def test_what_is_too_large(
     answer = admin.post("/messages", json={"topic": "a", "payload": "x" * (1 << 20)})
     assert answer.status_code == 422
     assert "1048576" in answer.json()["detail"]
+
+
+def test_the_payload_of_a_full_default_packet_is_written(monkeypatch):
+    monkeypatch.setattr("admin.clients.publishing.partition_count", lambda *_: 1)
+    writer = Mock(Writer)
+    payload = bytes((1 << 20) - 7)  # less the fixed header and the topic "a"
+    Publisher("unused", KafkaTopics(), writer).publish(PublishRecord("$delayed/5/a", payload))
+    assert writer.write.call_args.args[2] == payload
