@@ -37,7 +37,9 @@ class UnknownName:
 
     def __str__(self) -> str:
         remedy = (
-            f"did you mean {self.suggestion}?" if self.suggestion else "`sluicemq config show` lists all."
+            f"did you mean {self.suggestion}?"
+            if self.suggestion
+            else "`sluicemq config show` lists the valid names."
         )
         return f"Unknown setting {self.name} in {self.place}: {remedy}"
 
