@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from contracts.delayed_record import DELAYED_PREFIX
@@ -18,6 +19,7 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from kafkaio.appender import Durable
 
 if TYPE_CHECKING:
     from identity.rules import Permissions
@@ -27,14 +29,14 @@ class Admission:
     """The door of the ingress."""
 
     def __init__(
-        self, ingress: Ingress, begin: Callable[[Connection, Publish], None], delaying: Delaying,
+        self, ingress: Ingress, begin: Callable[[Connection, Publish, Durable], None], delaying: Delaying,
         counters: Counters,
     ) -> None:  # fmt: skip
         """Prepare to take publishes.
 
         Args:
             ingress: Where they go.
-            begin: Takes QoS 2 of sessions that outlive their connection; `go_on` follows.
+            begin: Logs the start of a persistent session's QoS 2 exchange.
             delaying: What is to be published later.
             counters: The gateway's.
         """
@@ -57,19 +59,11 @@ class Admission:
         is_special = packet.topic[:1] == "$"
         if is_special and not self._may_pass(connection, packet):
             return
-        if packet.qos == 2 and connection.is_kept:
-            self._begin(connection, packet)
-        elif is_special:
-            self.go_on(connection, packet)
-        else:  # nearly always
-            self._ingress.submit(connection, packet)
-
-    def go_on(self, connection: Connection, packet: Publish) -> None:
-        """Take what may pass, now or later."""
-        if packet.topic.startswith(DELAYED_PREFIX):
-            self._ingress.submit(connection, *self._delaying.detour(packet))
+        prepare = partial(self._begin, connection, packet) if packet.qos == 2 and connection.is_kept else None
+        if is_special and packet.topic.startswith(DELAYED_PREFIX):
+            self._ingress.submit(connection, *self._delaying.detour(packet), prepare)
         else:
-            self._ingress.submit(connection, packet)
+            self._ingress.submit(connection, packet, None, prepare)
 
     def _is_permitted(self, connection: Connection, permissions: Permissions, packet: Publish) -> bool:
         """Whether a client's rules allow a publish; one that they do not is counted and answered."""
@@ -78,7 +72,10 @@ class Admission:
         if permissions.publish(packet.topic) is not None:
             return True
         self._counters.unauthorized_publishes += 1
-        self._deny(connection, packet, ReasonCode.NOT_AUTHORIZED)
+        if is_bridge_state(packet.topic, connection.client_id):  # sent by default: no reason to disconnect
+            self._ingress.turn_away(connection, packet, ReasonCode.NOT_AUTHORIZED)
+        else:
+            self._deny(connection, packet, ReasonCode.NOT_AUTHORIZED)
         return False
 
     def _is_in_time(self, connection: Connection, packet: Publish) -> bool:
@@ -105,12 +102,19 @@ class Admission:
         reason: ReasonCode | None
         if packet.topic.startswith(DELAYED_PREFIX):
             reason = self._delaying.refusal(packet)
+        elif is_bridge_state(packet.topic, connection.client_id):
+            reason = None
         else:
             reason = _forbidden(packet.topic)
             self._counters.forbidden_publishes += reason is not None
         if reason is not None:
             self._ingress.turn_away(connection, packet, reason)
         return reason is None
+
+
+def is_bridge_state(topic: str, client_id: str) -> bool:
+    """Whether a Mosquitto bridge with this client id reports its state here: the one writable `$SYS` topic."""
+    return topic == f"{SYSTEM_PREFIX}broker/connection/{client_id}/state"
 
 
 def will_refusal(will: Publish) -> ReasonCode | None:

@@ -7,6 +7,7 @@ keeps the core's deadline, and applies back-pressure both ways. It knows no Kafk
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, cast
@@ -21,14 +22,17 @@ from edge.mqtt.events import (
     DeliveryDropped,
     DeliveryReceived,
     DisconnectReceived,
+    OversizeReceived,
+    PublishDropped,
     PublishReceived,
     ReleaseReceived,
     SubscribeReceived,
     UnsubscribeReceived,
 )
 from edge.mqtt.limits import ServerLimits
+from edge.mqtt.ordered_server import OrderedServerConnection
 from edge.mqtt.reason_codes import ReasonCode
-from edge.mqtt.server import ServerConnection
+from edge.mqtt.states import State
 
 if TYPE_CHECKING:
     from edge.gateway.ingress import Held
@@ -40,6 +44,10 @@ if TYPE_CHECKING:
     from identity.rules import Permissions
 
 
+log = logging.getLogger(__name__)
+
+_DRAIN_TIMEOUT = 30.0  # seconds that a closed connection's backlog waits for Kafka; as long as a CONNECT does
+_STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 publishes are dropped
 _HEARD_WHILE_SLOW = 65_536
 """Bytes that a client may send while its socket takes no more: what it asks, whose answers have to wait."""
 _FAREWELL = (
@@ -67,6 +75,12 @@ class Handler(Protocol):
 
     def publish_received(self, connection: Connection, packet: Publish) -> None:
         """It published: confirm when Kafka has it."""
+
+    def publish_dropped(self) -> None:
+        """A QoS 0 publish was dropped because Kafka is stalled."""
+
+    def may_drain(self, connection: Connection) -> bool:
+        """Whether there is memory to keep its backlog, now that its input has ended."""
 
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
         """It subscribes: confirm when Kafka has it."""
@@ -110,16 +124,51 @@ class Connection(asyncio.Protocol):
     """The shell; `core` is the protocol's state."""
 
     __slots__ = (
-        "_dirty", "_handler", "_has_left", "_heard_while_slow", "_is_held_back", "_lingers", "_loop", "_outbox",
-        "_timer", "_transport",
-        "authentication_data", "client_id", "client_type", "core", "headers", "held_bytes", "incoming", "is_given_up",
-        "is_kept", "is_paused", "is_slow", "is_will_left", "keep_alive", "left", "max_unsent_bytes", "origin",
-        "outflow", "permissions", "seat", "settled", "tracer", "unconfirmed", "user_name", "wants_more", "will",
+        "_dirty",
+        "_drain_timer",
+        "_handler",
+        "_has_eof",
+        "_has_left",
+        "_heard_while_slow",
+        "_is_full",
+        "_is_held_back",
+        "_lingers",
+        "_loop",
+        "_outbox",
+        "_stall_timer",
+        "_timer",
+        "_transport",
+        "_undecoded_bytes",
+        "authentication_data",
+        "client_id",
+        "client_type",
+        "core",
+        "headers",
+        "held_bytes",
+        "incoming",
+        "is_given_up",
+        "is_kept",
+        "is_paused",
+        "is_slow",
+        "is_will_left",
+        "keep_alive",
+        "left",
+        "max_unsent_bytes",
+        "origin",
+        "outflow",
+        "permissions",
+        "seat",
+        "settled",
+        "tracer",
+        "unconfirmed",
+        "user_name",
+        "wants_more",
+        "will",
     )  # fmt: skip
 
     def __init__(self, handler: Handler, limits: ServerLimits, outbox: Outbox, max_unsent_bytes: int) -> None:
         self._loop = asyncio.get_running_loop()
-        self.core = ServerConnection(limits, self._loop.time())
+        self.core = OrderedServerConnection(limits, self._loop.time())
         self.client_id = ""
         self.headers: Headers = []
         """The headers that all its publish records begin with."""
@@ -161,7 +210,7 @@ class Connection(asyncio.Protocol):
         self.wants_more: Callable[[], None] | None = None
         """Called when the window or the socket may take more again; there while something waits for that."""
         self.origin: tuple[str, int] | None = None
-        """The host and port that it comes from by the word of a proxy before us, where one is trusted."""
+        """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
         self.tracer: Tracer | None = None
         """There while a trace is on."""
         self.left: Callable[[Connection], None] | None = None
@@ -175,6 +224,11 @@ class Connection(asyncio.Protocol):
         self._is_held_back = False
         self._has_left = False
         self._lingers = False
+        self._has_eof = False
+        self._is_full = False
+        self._undecoded_bytes = 0
+        self._stall_timer: asyncio.TimerHandle | None = None
+        self._drain_timer: asyncio.TimerHandle | None = None
 
     # asyncio's side
 
@@ -191,24 +245,25 @@ class Connection(asyncio.Protocol):
             return
         self._handler.about_to_read()
         self.core.receive_data(data, self._loop.time())
-        self.react()
+        self._advance()
         if self.is_slow:
             self._heard_while_slow += len(data)
             if self._heard_while_slow > _HEARD_WHILE_SLOW:  # it asks on and on, and takes no answers (I10)
                 self._is_held_back = True
                 self._read_as_allowed()
 
-    def eof_received(self) -> None:
-        """The client sends no more; MQTT has no use for half a connection."""
-        self._has_left = True
+    def eof_received(self) -> bool:
+        """The client sends no more. Returns whether to keep the socket half open for answers to its backlog."""
+        self._has_left = self._has_eof = True
         self.core.receive_eof(self._loop.time())
-        self.react()
+        self._advance()
+        return self.core.is_draining and self._transport is not None and self._transport.can_write_eof()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
-        """The connection is gone; how makes no difference."""
+        """The socket is gone. Packets that were read from it still take effect."""
         self.core.receive_eof(self._loop.time())
         self._transport = None
-        self.react()
+        self._advance()
         if self._timer:
             self._timer.cancel()
         if self.left is not None:
@@ -227,6 +282,40 @@ class Connection(asyncio.Protocol):
             self._read_as_allowed()
         if self.wants_more is not None:
             self.wants_more()
+
+    # a WebSocket's side
+
+    def undecoded_changed(self, size: int) -> None:
+        """The transport buffers `size` bytes of an incomplete frame; limit that until the client is accepted."""
+        self._undecoded_bytes = size
+        if self.core.state is State.AWAITING_ACCEPT:
+            self._limit_backlog()
+        elif (
+            self.core.state not in (State.CONNECTED, State.CLOSED)
+            and size > self.core.limits.maximum_held_bytes
+        ):
+            self.log_oversize(size)
+            self.disconnect(ReasonCode.PACKET_TOO_LARGE)
+
+    def log_oversize(self, size: int) -> None:
+        """Log that a packet or WebSocket message of at least `size` bytes ends the connection."""
+        limits = self.core.limits
+        if size > limits.maximum_packet_size:
+            limit = (
+                f"{limits.maximum_packet_size}. Raise NETTY_MAX_PAYLOAD_SIZE (max_packet_size) to accept it"
+            )
+        else:
+            limit = (
+                f"{limits.maximum_held_bytes} before authentication. NETTY_MAX_PAYLOAD_SIZE applies after it"
+            )
+        log.warning(
+            "Disconnecting client %s at %s: a packet of %d bytes exceeds the limit of %s",
+            repr(self.client_id[:200]) if self.client_id else "(no CONNECT yet)",
+            self.peer,
+            size,
+            limit,
+            extra={"client": self.client_id},
+        )
 
     # the gateway's side
 
@@ -247,15 +336,74 @@ class Connection(asyncio.Protocol):
                     _HANDLERS[type(event)](self, event)
         self.changed()
 
+    def _advance(self) -> None:
+        """Handle events, then the part of the backlog that is ready.
+
+        Not part of `react`, which handlers re-enter while earlier events are still unhandled.
+        """
+        self.react()
+        core = self.core
+        if self._is_full or core.has_pending_input:
+            while core.can_resume(publishes_durable=not self.held_bytes):
+                self._cancel_stall_timer()
+                core.resume()
+                self.react()
+            if core.has_backlog and self.held_bytes:
+                self.settled = self._publishes_settled
+            self._limit_backlog()
+
+    def _publishes_settled(self) -> None:
+        self.settled = None
+        self.changed()
+
+    def _limit_backlog(self) -> None:
+        """Bound the backlog: by pausing an open connection, and by a budget and a timeout for a closed one."""
+        core = self.core
+        undecoded = self._undecoded_bytes if core.state is State.AWAITING_ACCEPT else 0
+        is_full = core.backlog_bytes + undecoded > core.limits.maximum_held_bytes
+        if is_full != self._is_full:
+            self._is_full = is_full
+            self._read_as_allowed()
+        if not core.is_draining:
+            if is_full and self._stall_timer is None and core.state is State.CONNECTED:
+                self._stall_timer = self._loop.call_later(_STALL_TIMEOUT, self._shed)
+        elif self._drain_timer is None:
+            timeout = _DRAIN_TIMEOUT if self._handler.may_drain(self) else 0
+            self._drain_timer = self._loop.call_later(timeout, self._abandon)
+
+    def _cancel_stall_timer(self) -> None:
+        if self._stall_timer is not None:
+            self._stall_timer.cancel()
+            self._stall_timer = None
+
+    def _shed(self) -> None:
+        self._stall_timer = None
+        self.core.shed()
+        self._advance()
+
+    def _abandon(self) -> None:
+        if size := self.core.backlog_bytes:
+            log.warning(
+                "Discarding %d unacknowledged bytes of closed client %r: Kafka or authentication is too slow",
+                size,
+                self.client_id[:200],
+                extra={"client": self.client_id},
+            )
+        self.disconnect(ReasonCode.SERVER_BUSY)
+
     def flush(self) -> None:
-        """Send what the core has to send now."""
+        """Send the core's output, and schedule packets that were waiting for it."""
         self._dirty = False
-        transport = self._transport
-        if transport is None:
+        core, transport = self.core, self._transport
+        if core.has_backlog and core.can_resume(publishes_durable=not self.held_bytes):
+            self._loop.call_soon(self._advance)
+        if transport is None or transport.is_closing():
+            if core.is_draining:
+                core.data_to_send()  # Deliveries must not accumulate for a client that is gone.
             return
-        if frames := self.core.data_to_send():
+        if frames := core.data_to_send():
             transport.write(frames[0] if len(frames) == 1 else b"".join(frames))
-        if self.core.close_wanted and not self._lingers and not transport.is_closing():
+        if core.close_wanted and not self._lingers and not transport.is_closing():
             self._close(transport)  # once: asyncio's TLS does not stand a second time
 
     def _close(self, transport: asyncio.Transport) -> None:
@@ -285,10 +433,15 @@ class Connection(asyncio.Protocol):
         self.core.disconnect(reason)
         self.react()
 
+    def disconnect_after_backlog(self, reason: ReasonCode) -> None:
+        """End the connection once the packets received so far have taken effect."""
+        self.core.disconnect_after_backlog(reason)
+        self._advance()
+
     def accepted(self) -> None:
         """The core has let the client in: what it sent meanwhile is read, and its keep alive runs."""
         self._handler.accepted(self)
-        self.react()
+        self._advance()
         self._watch_deadline()
 
     def refuse(self, reason: ReasonCode) -> None:
@@ -314,9 +467,9 @@ class Connection(asyncio.Protocol):
 
     def _read_as_allowed(self) -> None:
         transport = self._transport
-        if transport is None or transport.is_closing():
+        if transport is None or transport.is_closing() or self._has_eof:
             return
-        is_wanted = not (self.is_paused or self._is_held_back)
+        is_wanted = not (self.is_paused or self._is_full or self._is_held_back)
         if is_wanted and not transport.is_reading():
             transport.resume_reading()
         elif not is_wanted and transport.is_reading():
@@ -325,7 +478,7 @@ class Connection(asyncio.Protocol):
     @property
     def peer(self) -> str:
         """The client's address, for logs."""
-        return str(self._address) if self._transport else "(gone)"
+        return str(self._address or "(gone)")
 
     @property
     def host(self) -> str:
@@ -360,13 +513,15 @@ class Connection(asyncio.Protocol):
         now, deadline = self._loop.time(), self.core.deadline()
         if deadline is None or now < deadline or self._transport is None:
             self._watch_deadline()
-        elif self.is_paused or self._is_held_back:  # what we do not read, the client may well have sent
+        elif self.is_paused or self._is_full or self._is_held_back:  # a PINGREQ may be unread
             self._timer = self._loop.call_at(now + 1.0, self._look_at_deadline)
         else:
             self.core.handle_timeout(now)
-            self.react()
+            self._advance()
 
     def _connect_received(self, event: ConnectReceived) -> None:
+        # The socket may close before the CONNACK.
+        self.origin = cast("tuple[str, int] | None", self._address)
         self._handler.connect_received(self, event)
         self._watch_deadline()
 
@@ -400,7 +555,17 @@ class Connection(asyncio.Protocol):
         self._handler.release_received(self, event)
 
     def _ended(self, event: ConnectionEnded) -> None:
+        self._cancel_stall_timer()
+        if self._drain_timer is not None:
+            self._drain_timer.cancel()
+        self._limit_backlog()
         self._handler.ended(self, event)
+
+    def _publish_dropped(self, _event: PublishDropped) -> None:
+        self._handler.publish_dropped()
+
+    def _oversize_received(self, event: OversizeReceived) -> None:
+        self.log_oversize(event.size)
 
     def _nothing_to_do(self, event: object) -> None:
         pass
@@ -410,6 +575,8 @@ _HANDLERS: dict[type, Callable[[Connection, Any], None]] = {
     ConnectReceived: Connection._connect_received,
     SubscribeReceived: Connection._subscribe_received,
     UnsubscribeReceived: Connection._unsubscribe_received,
+    PublishDropped: Connection._publish_dropped,
+    OversizeReceived: Connection._oversize_received,
     ConnectionEnded: Connection._ended,
     DeliveryCompleted: Connection._delivery_completed,
     DeliveryReceived: Connection._delivery_received,

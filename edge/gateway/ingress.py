@@ -43,12 +43,13 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import KafkaError, KafkaException, Message
-from kafkaio.appender import Appender
+from kafkaio.appender import Appender, Durable
 from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
 
 _OVERHEAD = 512  # bytes that a waiting publish costs beside its payload
+_PAIR_OVERHEAD = 160  # the same for a user property: a tuple and two strings
 _CLIENT_SHARE = (
     16  # a client may hold this part of what all may hold: many slow publishers, or few quick ones
 )
@@ -77,7 +78,9 @@ class Held:
         self.connection = connection
         self.packet = packet
         self.detour = detour
-        self.size = len(packet.payload) + _OVERHEAD
+        self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD
+        if packet.properties is not NO_PROPERTIES:
+            self.size += _size_of(packet.properties)
         self.is_settled = False
         self.refusal: ReasonCode | None = None
         self.retained: Headers | None = None
@@ -107,6 +110,8 @@ class Ingress:
         self._held = 0
         # A retry passes the barrier again, where a gateway that has stalled finds out before it appends (I5).
         self._postponed = PostponedPublishes(fresh, lambda held: self._enter(held))
+        self._unprepared: set[Held] = set()
+        self._preparing: dict[Connection, deque[Held]] = {}
         self._paused: set[Connection] = set()
         self._ready: deque[Held] = deque()
         self._is_full = False
@@ -129,14 +134,25 @@ class Ingress:
         """Bytes of publishes that wait for Kafka or for the router."""
         return self._held + self._postponed.bytes
 
-    def submit(self, connection: Connection, packet: Publish, detour: Detour | None = None) -> None:
-        """Take a publish; it is confirmed to the connection's core once Kafka has it."""
+    def submit(
+        self,
+        connection: Connection,
+        packet: Publish,
+        detour: Detour | None = None,
+        prepare: Callable[[Durable], None] | None = None,
+    ) -> None:
+        """Take a publish; it is confirmed to the connection's core once Kafka has it.
+
+        `prepare` writes a record that must be durable first. The client's later publishes do not overtake it.
+        """
         held = Held(connection, packet, detour)
         if self._checks_format and not is_as_indicated(packet):
             self._counters.refused_publishes += 1  # its publisher is told, but at QoS 0 (section 3.3.2.3.2)
             self.turn_away(connection, packet, ReasonCode.PAYLOAD_FORMAT_INVALID)
             return
         size = held.size
+        if not self._held:  # Idle time is not a stall.
+            self._progress_at = self._loop.time()
         if self._held + size > self._max_held or connection.held_bytes + size > self._max_client:
             if packet.qos == 0 and self._is_stalled:
                 self._counters.dropped_publishes += 1
@@ -153,7 +169,27 @@ class Ingress:
             connection.unconfirmed.append(held)
         if self.tracer is not None:
             self.tracer.received(held)
-        self._enter(held)
+        if prepare is not None:
+            self._unprepared.add(held)
+            self._preparing.setdefault(connection, deque()).append(held)
+            prepare(partial(self._prepared, held))
+        elif connection in self._preparing:
+            self._preparing[connection].append(held)
+        else:
+            self._enter(held)
+
+    def _prepared(self, held: Held, error: KafkaError | None, _: Message) -> None:
+        self._unprepared.remove(held)
+        queue = self._preparing[held.connection]
+        if error is not None:
+            queue.remove(held)
+        while queue and queue[0] not in self._unprepared:
+            self._enter(queue.popleft())
+        if not queue:
+            del self._preparing[held.connection]
+        if error is not None:
+            self._refuse(held, error)
+            self._settle(held)
 
     def turn_away(self, connection: Connection, packet: Publish, reason: ReasonCode) -> None:
         """Take a publish that goes nowhere; its acknowledgement, when it is its turn, says why.
@@ -363,6 +399,14 @@ class Ingress:
                 connection.resume_reading()
             else:
                 self._loop.call_later(_STALL, self._read_on, connection)
+
+
+def _size_of(properties: Properties) -> int:
+    """Approximate memory of a publish's variable-length properties, in bytes."""
+    size = len(properties.content_type or "") + len(properties.response_topic or "")
+    for name, value in properties.user_properties:
+        size += len(name) + len(value) + _PAIR_OVERHEAD
+    return size + len(properties.correlation_data or b"")
 
 
 def message_properties(properties: Properties) -> MessageProperties:

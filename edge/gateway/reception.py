@@ -28,6 +28,8 @@ from edge.mqtt.states import State
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
 
+_CONNECTION_BYTES = 4_096  # approximate memory of a connection without its backlog and will
+
 
 class Reception:
     """The `edge.gateway.connection.Handler` of all connections of a gateway."""
@@ -46,6 +48,8 @@ class Reception:
         self._sessions, self._pulse = part.clients, part.pulse
         self._tracing = tracing
         self._access = access
+        self._drain_budget = life.config.max_held_bytes
+        self._draining: dict[Connection, int] = {}
 
     def about_to_read(self) -> None:
         """Not for clients that others may have by now."""
@@ -83,6 +87,18 @@ class Reception:
         """To the ingress' door."""
         self._admission.publish(connection, packet)
 
+    def publish_dropped(self) -> None:
+        """Count it."""
+        self._counters.dropped_publishes += 1
+
+    def may_drain(self, connection: Connection) -> bool:
+        """Charge a closed connection to a shared budget, because socket limits no longer bound it."""
+        will = connection.will
+        size = _CONNECTION_BYTES + connection.core.backlog_bytes + (len(will.payload) if will else 0)
+        self._draining[connection] = size
+        self._drain_budget -= size
+        return self._drain_budget >= 0
+
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
         """To the subscribing."""
         self._subscribing.subscribe(connection, event)
@@ -105,6 +121,7 @@ class Reception:
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """To the entrance, the rates and the sessions."""
+        self._drain_budget += self._draining.pop(connection, 0)
         if self._rates is not None:
             self._rates.ended(connection)
         if self._access is not None:

@@ -6,7 +6,6 @@ from collections.abc import Callable
 
 from edge.gateway.admission import Admission
 from edge.gateway.announcements import announce
-from edge.gateway.connection import Connection
 from edge.gateway.delayed.delayed_messages import DelayedMessages
 from edge.gateway.delayed.timekeeper import TimekeeperSetting
 from edge.gateway.fresh_headers import FreshHeaders
@@ -20,7 +19,6 @@ from edge.gateway.router_view import RouterView
 from edge.gateway.sessions.requests import Requests
 from edge.gateway.shares.view import ShareView
 from edge.gateway.subscription_log import SubscriptionTail
-from edge.mqtt.packets import Publish
 from kafkaio.barrier import LogBarrier
 
 Views = Callable[[Callable[[], bool]], ShareView]
@@ -61,9 +59,7 @@ class WayIn:
             lambda is_stopping: FreshHeaders(views(is_stopping), life.fresh, retention.writer.read_header),
         )
         delaying = self.delayed.delaying
-        self.exchanges = Exchanges(
-            life.partitioner, life.marks, requests.send, self._submit_noted, delaying.place
-        )
+        self.exchanges = Exchanges(life.partitioner, life.marks, requests.send, delaying.place)
         self.ingress.confirmed = self.exchanges.confirmed
         self.admission = Admission(self.ingress, self.exchanges.begin, delaying, life.counters)
         self.router_view = RouterView(life.sources, life.tables)
@@ -76,8 +72,3 @@ class WayIn:
     def _release(self, held: list[Held]) -> None:
         self.pulse.check()
         self.ingress.release(held)
-
-    def _submit_noted(self, connection: Connection, packet: Publish) -> None:
-        self.pulse.check()
-        if not connection.is_given_up:
-            self.admission.go_on(connection, packet)

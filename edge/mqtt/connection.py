@@ -388,12 +388,15 @@ class Connection(Wire):
                 )
             inbound.put(packet.packet_id, _QOS_1_RECEIVED if packet.qos == 1 else _QOS_2_RECEIVED)
             return True
+        self._on_repeated_publish(packet, known)
+        return False
+
+    def _on_repeated_publish(self, packet: Publish, known: Inbound) -> None:
         if (known is _QOS_1_RECEIVED) != (packet.qos == 1) or (packet.qos == 1 and not packet.dup):
             raise violation(f"packet identifier {packet.packet_id} is in use")  # [MQTT-2.2.1-3]
-        inbound.repeat(packet.packet_id)
+        self._inbound.repeat(packet.packet_id)
         if known is _QOS_2_CONFIRMED or known is Inbound.QOS_2_RELEASED:
             self._send(PubRec(packet.packet_id))  # [MQTT-4.3.3-10]
-        return False
 
     def confirm_publish(
         self,

@@ -6,6 +6,7 @@ The tree::
     ├── LocalProtocolError    our own bug: raises out of the core, to the caller of the command
     └── RemoteProtocolError   the peer's fault: never leaves the core; it becomes a CONNACK or DISCONNECT
                               with its reason code (or a bare close) and a ``ConnectionEnded`` event
+        └── PacketTooLargeError
 
 This module must never import anything that reads or writes packets.
 """
@@ -36,6 +37,16 @@ class RemoteProtocolError(ProtocolError):
         self.message = message
         self.version: ProtocolVersion | None = None
         """The version to answer in, set only when reading a CONNECT fails (before it nothing is agreed)."""
+
+
+class PacketTooLargeError(RemoteProtocolError):
+    """The peer announced a packet of ``size`` bytes, which exceeds the limit (0x95)."""
+
+    def __init__(self, size: int, limit: int) -> None:
+        super().__init__(
+            ReasonCode.PACKET_TOO_LARGE, f"a packet of {size} bytes is above the limit of {limit}"
+        )
+        self.size = size
 
 
 def malformed(message: str) -> RemoteProtocolError:

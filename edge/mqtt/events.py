@@ -51,6 +51,19 @@ class PublishReceived:
 
 
 @dataclass(slots=True)
+class PublishDropped:
+    """Server: a QoS 0 publish was dropped from a stalled backlog."""
+
+
+@dataclass(slots=True)
+class OversizeReceived:
+    """Server: a packet exceeds the size limit; ``ConnectionEnded`` follows."""
+
+    size: int
+    """Its announced size in bytes."""
+
+
+@dataclass(slots=True)
 class SubscribeReceived:
     """Server: answer with ``confirm_subscribe``."""
 
@@ -159,6 +172,8 @@ Event = (
     ConnectReceived
     | ConnAckReceived
     | PublishReceived
+    | PublishDropped
+    | OversizeReceived
     | SubscribeReceived
     | SubAckReceived
     | UnsubscribeReceived

@@ -4,9 +4,8 @@ It never allocates by what a header announces: memory grows only with what has a
 a length of five bytes and a length above the limit are refused as soon as they are seen.
 """
 
-from edge.mqtt.errors import RemoteProtocolError, malformed
+from edge.mqtt.errors import PacketTooLargeError, malformed
 from edge.mqtt.protocol import ProtocolVersion
-from edge.mqtt.reason_codes import ReasonCode
 
 _FIXED_FLAGS = (
     0x10,
@@ -68,6 +67,10 @@ class Framer:
         # MQTT 3.x does not forbid a padded length, and small devices that fill it in last do send one.
         self._is_minimal = version is ProtocolVersion.V5
 
+    def use_maximum(self, maximum_packet_size: int) -> None:
+        """Apply another size limit from the next packet on."""
+        self._maximum = maximum_packet_size
+
     @property
     def buffered(self) -> int:
         """How many bytes wait, in packets that are not complete or not asked for."""
@@ -119,10 +122,7 @@ class Framer:
                 return None
         end = start + length
         if end - at > self._maximum:
-            raise RemoteProtocolError(
-                ReasonCode.PACKET_TOO_LARGE,
-                f"a packet of {end - at} bytes is above the limit of {self._maximum}",
-            )
+            raise PacketTooLargeError(end - at, self._maximum)
         if end > len(buffer):
             self._wait_for(end - len(buffer), at, available)
             return None

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 class ServerLimits:
     """What a server allows; one object for all its connections."""
 
-    maximum_packet_size: int = 65_536
+    maximum_packet_size: int = 1_048_576
     """The largest packet in bytes that is read, with its fixed header."""
     receive_maximum: int = 1_000
     """QoS 1 and 2 messages that an MQTT 5.0 client may have under way towards us."""
@@ -25,8 +25,9 @@ class ServerLimits:
     """Messages that wait behind those."""
     maximum_queued_bytes: int = 1_048_576
     """Bytes of topics and payloads that wait behind those."""
-    maximum_held_bytes: int = 65_536
-    """Bytes that a client may send between its CONNECT and our answer."""
+    maximum_held_bytes: int = 393_216
+    """Bytes that may wait for the CONNACK, or for earlier packets, before reading pauses. Also the largest packet
+    before authentication: the five fields of a CONNECT and its properties, at 64 KiB each."""
     keep_alive_cap: int = 600
     """The longest keep alive in seconds for MQTT 5.0, announced when it changes the client's; 0 switches it off."""
     connect_timeout: float = 10.0

@@ -47,6 +47,8 @@ class Connect:
     """The will."""
     properties: Properties = NO_PROPERTIES
     """The properties (MQTT 5.0)."""
+    is_bridge: bool = False
+    """Whether the protocol level has the bridge flag (MQTT 3.x)."""
 
 
 @dataclass(slots=True)

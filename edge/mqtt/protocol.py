@@ -41,6 +41,9 @@ PROTOCOL_NAMES: dict[tuple[bytes, int], ProtocolVersion] = {
 }
 """The pairs of protocol name and level that may open a connection."""
 
+BRIDGE_FLAG = 0x80
+"""Set in the protocol level by an MQTT 3.x bridge (Mosquitto's ``try_private``); not part of the standard."""
+
 MAXIMUM_REMAINING_LENGTH = 268_435_455
 """What four bytes of seven bits can say (section 1.5.5)."""
 

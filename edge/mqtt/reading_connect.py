@@ -9,12 +9,13 @@ from edge.mqtt.errors import RemoteProtocolError, malformed, violation
 from edge.mqtt.packets import Connect, Will
 from edge.mqtt.primitives import Cursor
 from edge.mqtt.properties import NO_PROPERTIES, WILL, read_properties
-from edge.mqtt.protocol import PROTOCOL_NAMES, PacketType, ProtocolVersion
+from edge.mqtt.protocol import BRIDGE_FLAG, PROTOCOL_NAMES, PacketType, ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 
 V3_1 = ProtocolVersion.V3_1
 V5 = ProtocolVersion.V5
 
+_BRIDGE_LEVELS = (BRIDGE_FLAG | V3_1, BRIDGE_FLAG | ProtocolVersion.V3_1_1)
 _RESERVED, _CLEAN, _WILL, _WILL_RETAIN, _PASSWORD, _USER_NAME = 0x01, 0x02, 0x04, 0x20, 0x40, 0x80
 
 
@@ -26,16 +27,17 @@ def read_connect(_first: int, body: bytes, _version: ProtocolVersion) -> Connect
             which to say so; left None when the other side does not speak MQTT at all.
     """
     cursor = Cursor(body)
-    version = _read_version(cursor)
+    name, level = cursor.binary(), cursor.byte()
+    is_bridge = level in _BRIDGE_LEVELS
+    version = _version_of(name, level - BRIDGE_FLAG if is_bridge else level)
     try:
-        return _read_connect(cursor, version)
+        return _read_connect(cursor, version, is_bridge)
     except RemoteProtocolError as error:
         error.version = version
         raise
 
 
-def _read_version(cursor: Cursor) -> ProtocolVersion:
-    name, level = cursor.binary(), cursor.byte()
+def _version_of(name: bytes, level: int) -> ProtocolVersion:
     version = PROTOCOL_NAMES.get((name, level))
     if version is None:
         error = RemoteProtocolError(
@@ -48,7 +50,7 @@ def _read_version(cursor: Cursor) -> ProtocolVersion:
     return version
 
 
-def _read_connect(cursor: Cursor, version: ProtocolVersion) -> Connect:
+def _read_connect(cursor: Cursor, version: ProtocolVersion, is_bridge: bool) -> Connect:
     flags = cursor.byte()
     if version is not V3_1:
         _check_flags(flags, version)
@@ -66,7 +68,7 @@ def _read_connect(cursor: Cursor, version: ProtocolVersion) -> Connect:
     if password is not None and user_name is None and version is not V5:
         raise malformed("a password needs a user name")  # [MQTT-3.1.2-22] of 3.1.1
     clean = flags & _CLEAN == _CLEAN
-    return Connect(client_id, version, clean, keep_alive, user_name, password, will, properties)
+    return Connect(client_id, version, clean, keep_alive, user_name, password, will, properties, is_bridge)
 
 
 def _check_flags(flags: int, version: ProtocolVersion) -> None:

@@ -1,4 +1,4 @@
-"""The server's half of a connection: what a gateway drives for each of its clients.
+"""The server's half of a connection: ``ordered_server`` adds ordering and back-pressure for a gateway.
 
 ``ConnectReceived`` waits for ``accept`` or ``refuse``, each message at QoS 1 and 2 for ``confirm_publish``; pings,
 releases and the in-flight window are looked after inside.
@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import ClassVar
 
+from contracts.topics import SHARE_PREFIX
 from edge.mqtt.connection import Connection
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError, violation
 from edge.mqtt.events import (
@@ -63,6 +64,7 @@ class ServerConnection(Connection):
         "_authentication_method",
         "_client_expiry",
         "_deadline_from",
+        "_is_bridge",
         "_keep_alive",
         "_needs_client_id",
         "_server_keep_alive",
@@ -83,7 +85,9 @@ class ServerConnection(Connection):
         self._authentication_method: str | None = None
         self._client_expiry = 0
         session = Session(limits.maximum_queued, limits.maximum_queued_bytes)
-        super().__init__(session, limits.maximum_packet_size, ProtocolVersion.V3_1_1, State.AWAITING_CONNECT)
+        self._is_bridge = False
+        maximum = min(limits.maximum_packet_size, limits.maximum_held_bytes)  # until `accept`
+        super().__init__(session, maximum, ProtocolVersion.V3_1_1, State.AWAITING_CONNECT)
 
     # Time -------------------------------------------------------------------------------------------------------------
 
@@ -124,8 +128,6 @@ class ServerConnection(Connection):
         if self._deadline_from is None:
             self._deadline_from = now
         super().receive_data(data, now)
-        if self._state is State.AWAITING_ACCEPT and self._framer.buffered > self.limits.maximum_held_bytes:
-            self._fail(RemoteProtocolError(ReasonCode.QUOTA_EXCEEDED, "too much was sent before the CONNACK"))
 
     def _on_connect(self, packet: Connect) -> None:
         self._use_version(packet.version)
@@ -137,6 +139,7 @@ class ServerConnection(Connection):
                 self._asks_response_as = packet.client_id
         else:
             self._check_client_id(packet)
+        self._is_bridge = packet.is_bridge
         self._needs_client_id = not packet.client_id
         self._keep_alive = packet.keep_alive
         cap = self.limits.keep_alive_cap
@@ -166,8 +169,9 @@ class ServerConnection(Connection):
 
     def _check_client_id(self, packet: Connect) -> None:
         """MQTT 3.x: 3.1 has ids of 1 to 23 characters; 3.1.1 an empty one only with Clean Session."""
-        is_3_1 = packet.version is ProtocolVersion.V3_1
-        if is_3_1 and self.limits.strict_3_1_client_id and not 1 <= len(packet.client_id) <= 23:
+        # A bridge's default client id contains its host name, whatever the length.
+        is_limited = packet.version is ProtocolVersion.V3_1 and not packet.is_bridge
+        if is_limited and self.limits.strict_3_1_client_id and not 1 <= len(packet.client_id) <= 23:
             raise self._bad_client_id("MQTT 3.1 wants a client id of 1 to 23 characters")
         if not packet.client_id and not packet.clean_start:
             raise self._bad_client_id("an empty client id needs Clean Session")  # [MQTT-3.1.3-8] of 3.1.1
@@ -182,6 +186,10 @@ class ServerConnection(Connection):
         super()._take_publish_properties(packet, properties)
 
     def _on_subscribe(self, packet: Subscribe) -> None:
+        if self._is_bridge:  # An MQTT 5.0 bridge requests these options itself.
+            for subscription in packet.subscriptions:
+                subscription.no_local = not subscription.filter.startswith(SHARE_PREFIX)  # [MQTT-3.8.3-4]
+                subscription.retain_as_published = True
         self._events.append(SubscribeReceived(packet))
 
     def _on_unsubscribe(self, packet: Unsubscribe) -> None:
@@ -265,6 +273,7 @@ class ServerConnection(Connection):
             self._end(ReasonCode.PACKET_TOO_LARGE, will_wanted=False)  # [MQTT-3.1.2-24]
             return
         self._is_kept = is_kept
+        self._framer.use_maximum(self.limits.maximum_packet_size)
         if session is not None:
             self._use_session(session)
         self._session.resume(self._window)

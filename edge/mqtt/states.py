@@ -14,7 +14,7 @@ The server's half::
             └──fault, timeout──► CLOSED ◄──refuse(), fault──────────────────┘
 
 * In AWAITING_ACCEPT the application makes up its mind (it asks Kafka, perhaps another node). The client may send on
-  before it has its CONNACK, so what arrives is held, unread and bounded, until ``accept()``. An empty set says so.
+  before it has its CONNACK, so what arrives is held, unread, until ``accept()``. An empty set says so.
 * In AUTHENTICATING a client that named an authentication method may send AUTH and DISCONNECT alone [MQTT-3.1.2-30].
 * CLOSED is final: what still arrives is dropped, and commands do nothing.
 

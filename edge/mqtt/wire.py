@@ -130,12 +130,20 @@ class Wire:
                     return
                 first, body = frame
                 kind = first >> 4
-                if not self._receivable >> kind & 1:
-                    raise violation(f"{PacketType(kind).name} must not be sent now")
                 self._last_packet_at = self._now  # [MQTT-3.1.2-22]: only what is complete counts
-                handlers[kind](self, READERS[kind](first, body, self._version))
+                if self._receivable >> kind & 1:
+                    handlers[kind](self, READERS[kind](first, body, self._version))
+                else:
+                    self._on_unexpected(first, body)
         except RemoteProtocolError as error:
             self._fail(error)
+
+    def _on_unexpected(self, first: int, _body: bytes, /) -> None:
+        raise violation(f"{PacketType(first >> 4).name} must not be sent now")
+
+    def _stop_reading(self) -> None:
+        self._receivable = 0
+        self._framer = Framer(0)
 
     def _fail(self, error: RemoteProtocolError) -> None:
         """The one place where a peer's fault becomes a reason code on the wire [MQTT-4.13.1-1]."""
@@ -147,7 +155,7 @@ class Wire:
         if self._state is State.CLOSED:
             return
         self._enter(State.CLOSED)
-        self._framer = Framer(0)
+        self._stop_reading()
         self.close_wanted = True
         self._events.append(ConnectionEnded(reason_code, will_wanted))
 

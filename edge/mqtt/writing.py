@@ -37,7 +37,7 @@ from edge.mqtt.primitives import (
     encode_variable,
 )
 from edge.mqtt.properties import NO_PROPERTIES, WILL, Properties, encode_properties
-from edge.mqtt.protocol import PROTOCOL_NAMES, PacketType, ProtocolVersion
+from edge.mqtt.protocol import BRIDGE_FLAG, PROTOCOL_NAMES, PacketType, ProtocolVersion
 from edge.mqtt.reason_codes import ALLOWED_CODES, return_code, suback_code
 
 V5 = ProtocolVersion.V5
@@ -98,7 +98,8 @@ def _write_connect(packet: Connect, version: ProtocolVersion) -> bytes:
         parts.append(encode_string(packet.user_name))
     if packet.password is not None:
         parts.append(encode_binary(packet.password))
-    head = encode_binary(_NAMES[version]) + bytes((version, flags)) + encode_two_byte(packet.keep_alive)
+    level = version | BRIDGE_FLAG * packet.is_bridge
+    head = encode_binary(_NAMES[version]) + bytes((level, flags)) + encode_two_byte(packet.keep_alive)
     return head + _properties(packet.properties, PacketType.CONNECT, version) + b"".join(parts)
 
 

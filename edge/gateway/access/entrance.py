@@ -131,6 +131,8 @@ class Entrance:
                 answer = await self._answer(connection, event.packet, attempt)
         except TimeoutError:
             answer = Failure("it was not judged in time", is_temporary=True)
+        if isinstance(answer, Success):
+            await self._wait_for_earlier(connection)
         if answer is None or self._is_blocked(connection, attempt):
             return
         if isinstance(answer, Failure):
@@ -142,6 +144,13 @@ class Entrance:
             return
         self._overtake(connection)
         self._let_in(connection, event, attempt, answer, is_stale=revision != self.revision)
+
+    async def _wait_for_earlier(self, connection: Connection) -> None:
+        """Do not overtake earlier connections of this client id whose pipelined packets would be lost (I15)."""
+        arrivals = self._arrivals[connection.client_id]
+        earlier = arrivals[: arrivals.index(connection)]
+        if tasks := [self._judging[other] for other in earlier if other.core.has_pending_input]:
+            await asyncio.wait(tasks)
 
     async def _answer(
         self, connection: Connection, packet: Connect, attempt: ConnectAttempt

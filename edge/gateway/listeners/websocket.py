@@ -13,12 +13,14 @@ from http import HTTPStatus
 from typing import Any, cast
 
 from websockets.datastructures import Headers
-from websockets.exceptions import NegotiationError
+from websockets.exceptions import NegotiationError, PayloadTooBig
 from websockets.frames import CloseCode, Frame, Opcode
 from websockets.http11 import Request, Response
 from websockets.protocol import SEND_EOF, Event, State
 from websockets.server import ServerProtocol
 from websockets.typing import Subprotocol
+
+from edge.gateway.connection import Connection
 
 _FAREWELL = 5.0  # seconds for a client to end its side when ours has ended
 _REQUEST_BYTES = 16_384  # of an upgrade request; browsers with full cookie jars stay below
@@ -42,7 +44,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         "_connection", "_is_closing", "_is_slow", "_path", "_pong", "_requested", "_timer", "_transport", "_websocket"
     )  # fmt: skip
 
-    def __init__(self, connection: asyncio.Protocol, path: str, maximum_message_size: int) -> None:
+    def __init__(self, connection: Connection, path: str, maximum_message_size: int) -> None:
         super().__init__()
         self._connection = connection
         self._path = path
@@ -217,7 +219,10 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             websocket.fail(CloseCode.UNSUPPORTED_DATA, "MQTT is sent in binary frames")
         if websocket.state is State.OPEN:
             self._answer_pings()
+            self._connection.undecoded_changed(len(websocket.reader.buffer))
         elif not self._is_closing:  # the client closed it, or broke a rule
+            if isinstance(error := websocket.parser_exc, PayloadTooBig):
+                self._connection.log_oversize((error.size or 0) + (error.cur_size or 0))
             self._end()
 
     def _answer_pings(self) -> None:

@@ -23,7 +23,6 @@ from contracts.session_event import (
     SessionEvent,
 )
 from edge.gateway.connection import Connection
-from edge.gateway.sessions.seat import Phase
 from edge.gateway.source_marks import SourceMarks
 from edge.mqtt.packets import Publish
 from kafkaio import KafkaError, Message
@@ -36,7 +35,6 @@ class Exchanges:
     def __init__(
         self, partitioner: TopicPartitioner, marks: SourceMarks,
         tell: Callable[[str, SessionEvent, Durable | None], None],
-        submit: Callable[[Connection, Publish], None],
         delayed_place: Callable[[str], tuple[int, int]] | None = None,
     ) -> None:  # fmt: skip
         """Prepare to take exchanges.
@@ -45,26 +43,18 @@ class Exchanges:
             partitioner: Maps topics to the partitions of `tbmq.msg.all`.
             marks: What this gateway has seen of them; what is appended later stands behind it.
             tell: Appends a session's event for its owner.
-            submit: Takes a publish on its way to Kafka.
             delayed_place: Tells the source partition, and the place from which on, of a publish to `$delayed/…`.
         """
         self._partitioner = partitioner
         self._marks = marks
         self._tell = tell
-        self._submit = submit
         self._delayed_place = delayed_place
 
-    def begin(self, connection: Connection, packet: Publish) -> None:
-        """Note a QoS 2 publish, then take it."""
+    def begin(self, connection: Connection, packet: Publish, durable: Durable) -> None:
+        """Log the start of a QoS 2 exchange. Its message may be appended once that is durable."""
         seat = connection.seat
         if seat is None:
             return
-
-        def durable(error: KafkaError | None, _: Message) -> None:
-            # A client that has gone sends it again, wherever it comes to; nobody has told it anything yet.
-            if error is None and seat.phase is Phase.CONNECTED:
-                self._submit(connection, packet)
-
         begun = ExchangeBegun(seat.id, packet.packet_id, *self._place(packet.topic))
         self._tell(seat.client_id, begun, durable)
 

@@ -27,6 +27,7 @@ from contracts.session_event import (
 )
 from contracts.shared_record import is_group
 from contracts.wall_clock import epoch_ms
+from edge.gateway.admission import is_bridge_state
 from edge.gateway.applications.client_types import ClientTypes
 from edge.gateway.connection import Connection
 from edge.gateway.counters import Counters
@@ -105,6 +106,12 @@ class Clients:
         """A client wants in: ask its owner."""
         packet = event.packet
         will = _will(packet)
+        if (
+            will is not None
+            and is_bridge_state(will.topic, packet.client_id)
+            and not _may_publish(connection, will)
+        ):
+            will = None  # Bridges set this will by default; rules that omit it must not lock them out.
         if (reason := self._refusal(connection, packet, will)) is not None:
             self._counters.refused += 1
             connection.refuse(reason)
@@ -115,20 +122,26 @@ class Clients:
         )  # [MQTT-3.1.3-6]
         connection.headers = connection_headers(connection.client_id, self._node, packet.version)
         connection.will = will
+        if (stored := will_of(connection)) is not None and is_oversize(stored):
+            log.warning("Rejected client %r: its will's properties are too large", connection.client_id[:80])
+            connection.refuse(ReasonCode.PACKET_TOO_LARGE)
+            return
+        if packet.clean_start:  # It discards the stored session.
+            connection.core.keep_connect()
         told = connection.client_type
         types = self._types if told is None else self._types.proven(told)
         seat = connection.seat = Seat(
             connection, packet, not packet.client_id, self._persistence, types, self._longest
         )
-        older = self._newest.get(seat.client_id)
-        self._seats[seat.id] = self._newest[seat.client_id] = seat
-        if older is not None:
-            blocker = older.before if older.phase is Phase.HELD else older
-            self._end(older, ReasonCode.SESSION_TAKEN_OVER)
-            if blocker is not None and blocker.phase is not Phase.OVER:
-                seat.before, blocker.after = blocker, seat
-                return
-        self._ask(seat)
+        self._seats[seat.id] = seat
+        if (older := self._newest.get(seat.client_id)) is not None:
+            self._take_over(older)
+        seat.before = self._newest.get(seat.client_id)
+        self._newest[seat.client_id] = seat
+        if seat.before is None:
+            self._ask(seat)
+        else:
+            seat.before.after = seat
 
     def _refusal(self, connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
         """Why a client is turned away without asking its owner; None when it is not."""
@@ -139,9 +152,9 @@ class Clients:
             return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
         if will is None:
             return None
-        if connection.permissions is not None and connection.permissions.publish(will.topic) is None:
+        if not _may_publish(connection, will):
             return ReasonCode.NOT_AUTHORIZED
-        return self._around.will_refusal(will)
+        return None if is_bridge_state(will.topic, packet.client_id) else self._around.will_refusal(will)
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """A connection is over."""
@@ -151,8 +164,6 @@ class Clients:
         if seat is None:
             return  # it never asked
         if seat.phase is Phase.HELD:
-            if seat.before is not None and seat.before.after is seat:
-                seat.before.after = None
             self._over(seat)
         elif seat.phase is Phase.ASKING:
             self._tell_end(seat, None)
@@ -199,10 +210,10 @@ class Clients:
         seat = self._seats.get(wanted.connection)
         if seat is not None:
             seat.connection.is_given_up |= wanted.is_lost
-            by_administrator = wanted.reason_code == ReasonCode.ADMINISTRATIVE_ACTION
-            self._end(
-                seat, ReasonCode.ADMINISTRATIVE_ACTION if by_administrator else ReasonCode.SESSION_TAKEN_OVER
-            )
+            if wanted.reason_code == ReasonCode.ADMINISTRATIVE_ACTION:
+                self._end(seat, ReasonCode.ADMINISTRATIVE_ACTION)
+            else:
+                self._take_over(seat)
         else:
             ended = Ended(self._node, self._boot, wanted.connection, None, epoch_ms())
             self._around.send(wanted.client_id, ended)
@@ -244,15 +255,10 @@ class Clients:
         self._asking[seat.id] = self._loop.time()
         if self._sweeper is None:
             self._sweeper = self._loop.call_later(_SWEEP, self._sweep)
-        will = will_of(connection)
-        if will is not None and is_oversize(will):
-            log.warning("Rejected client %r: the properties of its will are too large", seat.client_id[:80])
-            connection.refuse(ReasonCode.PACKET_TOO_LARGE)
-            return
         request = ConnectRequested(
             self._node, self._boot, seat.id, seat.clean_start, seat.expiry, connection.core.version,
             seat.client_type, epoch_ms(), seat.warning, connection.user_name, connection.host,
-            connection.keep_alive, will,
+            connection.keep_alive, will_of(connection),
         )  # fmt: skip
         self._around.send(seat.client_id, request)
 
@@ -275,6 +281,16 @@ class Clients:
             properties=_offer(seat),
         )
         seat.connection.accepted()
+
+    def _take_over(self, seat: Seat) -> None:
+        """End a superseded connection, after the packets that it has already sent (I15)."""
+        connection = seat.connection
+        if connection.is_given_up or not connection.core.has_pending_input:
+            self._end(seat, ReasonCode.SESSION_TAKEN_OVER)
+            return
+        self._counters.takeovers += not connection.core.is_draining
+        seat.leaves_will = True
+        connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
 
     def _end(self, seat: Seat, reason: ReasonCode) -> None:
         """End a connection, wherever it stands; a will that has to wait is left to its owner.
@@ -364,13 +380,25 @@ class Clients:
         seat.phase = Phase.OVER
         self._asking.pop(seat.id, None)
         del self._seats[seat.id]
-        if self._newest.get(seat.client_id) is seat:
-            del self._newest[seat.client_id]
         if not self._seats:
             self._emptied.set()
-        if (after := seat.after) is not None:
-            seat.after = None
+        # The connections of one client id form a queue, of which only the first may hold the session.
+        before, after = seat.before, seat.after
+        seat.before = seat.after = None
+        if before is not None:
+            before.after = after
+            if after is None:
+                self._newest[seat.client_id] = before
+            else:
+                after.before = before
+        elif after is not None:
             self._ask(after)
+        else:
+            del self._newest[seat.client_id]
+
+
+def _may_publish(connection: Connection, will: Publish) -> bool:
+    return connection.permissions is None or connection.permissions.publish(will.topic) is not None
 
 
 def _offer(seat: Seat) -> Properties:

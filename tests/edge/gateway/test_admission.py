@@ -30,14 +30,17 @@ class Door(Setting):
     def __init__(self) -> None:
         super().__init__()
         self.begun: list[Publish] = []
+        self.logged = []
         self.quota = Quota(2)
         delaying = self.delaying = Delaying(
             "delayed", TopicPartitioner(DEFAULT_RULES, 3), self.counters, self.quota
         )
-        self.admission = Admission(
-            self.ingress, lambda _, packet: self.begun.append(packet), delaying, self.counters
-        )
+        self.admission = Admission(self.ingress, self.begin, delaying, self.counters)
         self.client = cast(Connection, self.connection)
+
+    def begin(self, _connection, packet, durable):
+        self.begun.append(packet)
+        self.logged.append(durable)
 
     def submit(self, packet: Publish) -> None:
         self.admission.publish(self.client, packet)
@@ -175,8 +178,7 @@ async def test_qos_2_of_a_kept_session_is_delayed_when_it_was_noted() -> None:
     door = Door()
     door.connection.is_kept = True
     door.publish(1, 2, topic="$delayed/5/a")
-    [noted] = door.begun
-    door.admission.go_on(door.client, noted)
+    door.logged[0](None, None)
     door.release()
     door.kafka.acknowledge(0)
     assert door.kafka.places[0][0] == "delayed"
@@ -207,7 +209,7 @@ async def test_what_is_above_the_rate_is_refused_and_the_connection_stays(qos: i
         assert door.connection.confirmed == [(1, 0), (2, 0), (3, 0x97), (4, 0x97)]
     else:
         assert [packet.packet_id for packet in door.begun] == [1, 2]
-        assert door.connection.confirmed == [(3, 0x97), (4, 0x97)]
+        assert door.connection.confirmed == []  # PUBRECs keep the order of the publishes
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
@@ -230,3 +232,35 @@ async def test_what_rules_deny_counts_as_well() -> None:
     door.publish(1, topic="down")
     door.publish(2, topic="up/c/x")
     assert door.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED), (2, ReasonCode.QUOTA_EXCEEDED)]
+
+
+async def test_later_publishes_do_not_overtake_a_persistent_qos_2_publish():
+    door = Door()
+    door.connection.is_kept = True
+    for packet_id, qos in ((1, 2), (2, 1), (3, 2), (0, 0)):
+        door.publish(packet_id, qos)
+    assert not door.waiting
+    door.logged[0](None, None)
+    assert [held.packet.packet_id for held in door.waiting] == [1, 2]
+    door.logged[1](KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), None)
+    assert [held.packet.packet_id for held in door.waiting] == [1, 2, 0]
+    assert door.counters.refused_publishes == 1
+
+
+async def test_a_bridge_publishes_only_its_own_state_and_stays_connected_if_it_may_not():
+    door = Door()
+    door.connection.version = ProtocolVersion.V3_1_1
+    own = f"$SYS/broker/connection/{door.connection.client_id}/state"
+    door.publish(1, topic=own)
+    door.publish(2, topic="$SYS/broker/connection/other/state")
+    door.connection.permissions = PERMISSIONS
+    door.publish(3, topic=own)
+    assert [held.packet.packet_id for held in door.waiting] == [1]
+    assert door.connection.ended_for is None
+
+
+async def test_an_idle_gateway_accepts_a_qos_0_publish_larger_than_the_clients_budget():
+    door = Door()
+    door.ingress._progress_at -= 60
+    door.publish(0, 0, bytes(2 << 20))
+    assert len(door.waiting) == 1

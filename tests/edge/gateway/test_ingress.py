@@ -289,7 +289,7 @@ async def test_fresh_routes_are_matched_at_the_barrier_and_stand_last(setting: S
 
 
 async def test_reading_pauses_over_a_clients_share_and_goes_on_when_it_is_settled() -> None:
-    setting = Setting(max_held=16 * 4096)  # a client's share is 4,096 bytes
+    setting = Setting(max_held=16 * 4200)  # a client's share is eight publishes
     for packet_id in range(1, 9):
         setting.publish(packet_id)
     reading = [setting.connection.is_reading]

@@ -12,7 +12,6 @@ import pytest
 from edge.mqtt.events import ConnectionEnded
 from edge.mqtt.packets import (
     Auth,
-    ConnAck,
     Connect,
     Disconnect,
     Packet,
@@ -131,16 +130,6 @@ def test_before_connect_nothing_is_said(packet: Packet) -> None:
     server = ServerConnection(LIMITS, 0.0)
     server.receive_data(packet_bytes(packet), 0.0)
     assert ended_with(server) == [R.PROTOCOL_ERROR]
-
-
-@pytest.mark.parametrize("version", [V311, V5])
-def test_before_connack_it_is_the_connack(version: ProtocolVersion) -> None:
-    server = ServerConnection(ServerLimits(maximum_held_bytes=10), 0.0)
-    server.receive_data(packet_bytes(Connect("c", version), version) + bytes.fromhex("C000") * 6, 0.0)
-    (connack,) = read_all(server.data_to_send(), version)
-    assert isinstance(connack, ConnAck)
-    assert connack.reason_code == (R.QUOTA_EXCEEDED if version is V5 else R.SERVER_UNAVAILABLE)
-    assert server.close_wanted
 
 
 def test_an_authentication_method_that_we_do_not_have() -> None:

@@ -259,14 +259,6 @@ class TestBeforeConnack:
         events = server.events_received()
         assert [e.packet.payload for e in events if isinstance(e, PublishReceived)] == [b"1", b"2"]
 
-    def test_held_bytes_are_bounded(self) -> None:
-        server = opened(packet_bytes(Connect("c", V5)), ServerLimits(maximum_held_bytes=100))
-        server.receive_data(bytes(101), 0.1)
-        (packet,) = sent_packets(server)
-        assert isinstance(packet, ConnAck)
-        assert packet.reason_code == R.QUOTA_EXCEEDED
-        assert server.close_wanted
-
     def test_end_of_file_wants_no_will(self) -> None:
         server = opened(packet_bytes(Connect("c"), V311))
         server.events_received()

@@ -171,7 +171,7 @@ class Guarded(House):
     def ended(self, connection: Connection, event: Any) -> None:
         self.access.ended(connection)
         super().ended(connection, event)
-        self.over[connection].set()
+        self.over.setdefault(connection, asyncio.Event()).set()
 
 
 async def until(holds: Callable[[], bool]) -> None:

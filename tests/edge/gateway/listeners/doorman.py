@@ -92,6 +92,9 @@ class Doorman:
     def publish_received(self, connection: Connection, packet: Publish) -> None:  # noqa: ARG002
         self.published.put_nowait(packet)
 
+    def may_drain(self, _connection):
+        return True
+
     def auth_received(self, connection: Connection, event: AuthReceived) -> None: ...
 
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None: ...

@@ -66,6 +66,9 @@ class House:
         self.clients = Clients(("gw1", "boot"), Counters(), around, persistence=persistence, longest=longest)
         self.outbox = Outbox()
 
+    def may_drain(self, _connection):
+        return True
+
     def about_to_read(self) -> None:
         pass
 
@@ -267,7 +270,7 @@ async def test_what_is_under_way_of_the_older_one_is_waited_for() -> None:
 
 async def test_who_leaves_while_waiting_is_reported() -> None:
     house = House()
-    connection = house.connect()
+    connection = house.connect(clean_start=False)
     connection.eof_received()
     assert house.words() == ["ConnectRequested", "ConnectionEnded"]
     house.grant()  # it comes too late
@@ -291,7 +294,7 @@ async def test_an_end_tells_what_was_sent_if_the_client_was_given_anything(
     """If not, what was sent before stands; so it does where the grant, which tells of it, has not come."""
     house = House()
     house.has_fed = was_fed
-    connection = house.connect(properties=lasting(60))
+    connection = house.connect(clean_start=False, properties=lasting(60))
     if granted is not None:
         house.grant(session_present=True, **granted)
     connection.eof_received()

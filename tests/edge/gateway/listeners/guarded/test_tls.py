@@ -127,7 +127,7 @@ async def test_who_does_not_read_is_slow_and_its_end_is_not_waited_for(
         [connection] = doorman.inside
         assert make_slow(connection) > 0
         connection.disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
-        await eventually(lambda: connection.host == "", "it is gone")
+        await within(doorman.closed.get())
         client.writer.transport.abort()
 
 
@@ -143,7 +143,7 @@ async def test_a_client_that_goes_on_after_our_farewell(
             client.writer.write(PINGREQ * 3)
             connection.changed()
             assert (await within(client.reader.read()))[:1] == b"\xe0"
-        await eventually(lambda: connection.host == "", "it is gone")
+        await within(doorman.closed.get())
         assert doorman.ends.qsize() == 1
 
 

@@ -1,0 +1,277 @@
+"""A server connection whose client's packets take effect in the order they were sent (I15).
+
+The application completes publishes and subscription changes asynchronously and independently of each other. So a
+packet that depends on unfinished work waits in a backlog, with the packets behind it:
+
+===========================  ======================================================================
+packet                       waits until
+===========================  ======================================================================
+PUBLISH                      earlier SUBSCRIBEs and UNSUBSCRIBEs are confirmed
+SUBSCRIBE, UNSUBSCRIBE       earlier publishes are durable, and the opposite changes are confirmed
+PUBLISH, PUBREL              the earlier packet with the same packet identifier is answered
+DISCONNECT, EOF, an error    the CONNECT is accepted and earlier subscription changes are confirmed
+===========================  ======================================================================
+
+Consecutive packets of one kind are pipelined. PINGREQ, AUTH and acknowledgements of deliveries bypass the backlog.
+"""
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import ClassVar
+
+from edge.mqtt.errors import PacketTooLargeError, RemoteProtocolError
+from edge.mqtt.events import OversizeReceived, PublishDropped
+from edge.mqtt.inflight import Inbound
+from edge.mqtt.limits import ServerLimits
+from edge.mqtt.packets import Connect, Disconnect, Publish, PubRel
+from edge.mqtt.properties import NO_PROPERTIES, Properties
+from edge.mqtt.protocol import PacketType
+from edge.mqtt.reading import READERS
+from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.server import ServerConnection
+from edge.mqtt.states import RECEIVABLE_BITS, Side, State
+from edge.mqtt.wire import Handler
+
+_ALL = RECEIVABLE_BITS[Side.SERVER, State.CONNECTED]
+_CHANGES = 1 << PacketType.SUBSCRIBE | 1 << PacketType.UNSUBSCRIBE
+_ORDERED = _CHANGES | 1 << PacketType.PUBLISH | 1 << PacketType.PUBREL
+_OVERHEAD = 128  # bytes that a waiting packet costs besides its body
+_MAX_CHANGES = 1_000  # unconfirmed SUBSCRIBEs and UNSUBSCRIBEs; decoding them must not stall the caller
+
+
+class OrderedServerConnection(ServerConnection):
+    """Adds the backlog. Call ``resume`` when ``can_resume``, and stop reading while ``backlog_bytes`` is high."""
+
+    __slots__ = (
+        "_backlog",
+        "_backlog_bytes",
+        "_change_bytes",
+        "_change_kind",
+        "_change_sizes",
+        "_ending",
+        "_is_shedding",
+        "_is_will_discarded",
+        "_keeps_connect",
+        "_repeated",
+    )
+
+    def __init__(self, limits: ServerLimits, now: float | None = None) -> None:
+        self._backlog: deque[tuple[int, bytes]] | None = None  # None when empty: a deque costs 600 bytes
+        self._backlog_bytes = 0
+        self._repeated: Publish | PubRel | None = None  # ahead of the backlog; waits for its identifier
+        self._ending: Callable[[], None] | None = None  # behind the backlog
+        self._change_sizes: list[int] = []
+        self._change_bytes = self._change_kind = 0
+        self._keeps_connect = self._is_will_discarded = self._is_shedding = False
+        super().__init__(limits, now)
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether a packet, or the end of the connection, is waiting."""
+        return bool(self._backlog or self._repeated or self._ending)
+
+    @property
+    def has_pending_input(self) -> bool:
+        """Whether ending the connection now would discard something that the client sent."""
+        return self.has_backlog or bool(self.backlog_bytes)
+
+    @property
+    def backlog_bytes(self) -> int:
+        """The size of the waiting packets, including those sent before the CONNACK."""
+        return self._framer.buffered if self._state is State.AWAITING_ACCEPT else self._backlog_bytes
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the input has ended, and the connection ends after its backlog."""
+        return self._ending is not None
+
+    def can_resume(self, *, publishes_durable: bool) -> bool:
+        """Whether ``resume`` would make progress."""
+        if self._state is not State.CONNECTED:
+            return False
+        if self._repeated is not None:
+            return not self._is_unanswered(self._repeated.packet_id)
+        if not self._backlog:
+            return self._ending is not None and not self._change_sizes
+        kind = self._backlog[0][0] >> 4
+        if _CHANGES >> kind & 1:
+            return (
+                publishes_durable
+                and (kind == self._change_kind or not self._change_sizes)
+                and len(self._change_sizes) < _MAX_CHANGES
+                and self._change_bytes <= self.limits.maximum_held_bytes
+            )
+        return kind == PacketType.PUBREL or not self._change_sizes
+
+    def resume(self) -> None:
+        """Process the first waiting packet. Handle ``events_received`` before asking ``can_resume`` again."""
+        self._is_shedding = False
+        repeated, self._repeated = self._repeated, None
+        try:
+            if isinstance(repeated, Publish):
+                self._on_publish(repeated)
+            elif repeated is not None:
+                self._on_pubrel(repeated)
+            elif self._backlog:
+                self._process(*self._backlog.popleft())
+            elif self._ending is not None:
+                self._ending()
+        except RemoteProtocolError as error:
+            self._discard_backlog()
+            self._fail(error)
+        self._backlog = self._backlog or None
+        self._update_receivable()
+
+    def shed(self) -> None:
+        """Drop waiting QoS 0 publishes, and new ones until the backlog moves, so that pings can be read."""
+        self._is_shedding = True
+        frames, self._backlog, self._backlog_bytes = self._backlog or (), None, 0
+        for first, body in frames:
+            self._on_unexpected(first, body)
+
+    def keep_connect(self) -> None:
+        """Have the CONNECT take effect even if the client closes without sending anything else."""
+        self._keeps_connect = True
+
+    def disconnect_after_backlog(self, reason: int) -> None:
+        """Ignore further input, and disconnect when the packets received so far have taken effect."""
+        if self._state is not State.CLOSED and self._ending is None:
+            self._ending = partial(self.disconnect, reason)
+
+    def receive_data(self, data: bytes, now: float) -> None:
+        """Take bytes from the client, unless its input has ended."""
+        if self._ending is None:
+            super().receive_data(data, now)
+
+    def receive_eof(self, now: float) -> None:
+        """End the connection after its backlog.
+
+        A lone CONNECT without a will is abandoned, so that clients that time out do not add to an overload.
+        """
+        needs_accept = self._state is State.AWAITING_ACCEPT and (
+            self._keeps_connect or self.has_pending_input
+        )
+        if self._state is not State.CONNECTED and not needs_accept:
+            super().receive_eof(now)
+        elif self._ending is None:
+            self._ending = partial(super().receive_eof, now)
+
+    def deadline(self) -> float | None:
+        """When to call ``handle_timeout``. The keep alive stops with the input."""
+        return None if self._ending else super().deadline()
+
+    def confirm_subscribe(
+        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
+    ) -> None:
+        """Send SUBACK. Then ask ``can_resume``."""
+        super().confirm_subscribe(packet_id, reasons, properties)
+        self._change_confirmed()
+
+    def confirm_unsubscribe(
+        self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
+    ) -> None:
+        """Send UNSUBACK. Then ask ``can_resume``."""
+        super().confirm_unsubscribe(packet_id, reasons, properties)
+        self._change_confirmed()
+
+    def _change_confirmed(self) -> None:
+        self._change_bytes -= self._change_sizes.pop(0)
+        self._is_shedding = False
+        self._update_receivable()
+
+    def _enter(self, state: State) -> None:
+        super()._enter(state)
+        self._update_receivable()
+
+    def _update_receivable(self) -> None:
+        """Divert packets that may have to wait to ``_on_unexpected``, at no cost to the others."""
+        if self._state is State.CONNECTED:
+            is_blocked = self._backlog or self._repeated or self._change_sizes
+            self._receivable = _ALL & ~(_ORDERED if is_blocked else _CHANGES)
+
+    def _on_unexpected(self, first: int, body: bytes) -> None:
+        if self._state is not State.CONNECTED or not _ORDERED >> (first >> 4) & 1:
+            super()._on_unexpected(first, body)
+        elif self._is_shedding and self._is_droppable(first, body):
+            self._events.append(PublishDropped())
+        else:
+            if self._backlog is None:
+                self._backlog = deque()
+            self._backlog.append((first, body))
+            self._backlog_bytes += len(body) + _OVERHEAD
+            self._receivable &= ~_ORDERED
+
+    def _is_droppable(self, first: int, body: bytes) -> bool:
+        """Whether this is a valid QoS 0 publish that defines no topic alias."""
+        if first >> 4 != PacketType.PUBLISH:
+            return False
+        try:
+            packet = READERS[PacketType.PUBLISH](first, body, self._version)
+        except RemoteProtocolError:
+            return False
+        return isinstance(packet, Publish) and not (
+            packet.qos or (packet.topic and packet.properties.topic_alias)
+        )
+
+    def _process(self, first: int, body: bytes) -> None:
+        kind = first >> 4
+        self._backlog_bytes -= len(body) + _OVERHEAD
+        self._handlers[kind](self, READERS[kind](first, body, self._version))
+        if _CHANGES >> kind & 1:
+            self._change_kind = kind
+            self._change_sizes.append(len(body))
+            self._change_bytes += len(body)
+
+    def _is_unanswered(self, packet_id: int) -> bool:
+        return self._inbound.get(packet_id) not in (None, Inbound.QOS_2_CONFIRMED)
+
+    def _on_connect(self, packet: Connect) -> None:
+        self._keeps_connect = packet.will is not None
+        super()._on_connect(packet)
+
+    def _on_repeated_publish(self, packet: Publish, known: Inbound) -> None:
+        if self._is_unanswered(packet.packet_id):
+            self._repeated = packet
+            self._update_receivable()
+        else:
+            super()._on_repeated_publish(packet, known)
+
+    def _on_pubrel(self, packet: PubRel) -> None:
+        if self._is_unanswered(packet.packet_id):
+            self._repeated = packet
+            self._update_receivable()
+        else:
+            super()._on_pubrel(packet)
+
+    def _on_disconnect(self, packet: Disconnect) -> None:
+        self._is_will_discarded = packet.reason_code == ReasonCode.SUCCESS
+        self._end_after_backlog(partial(super()._on_disconnect, packet))
+
+    def _fail(self, error: RemoteProtocolError) -> None:
+        if isinstance(error, PacketTooLargeError):
+            self._events.append(OversizeReceived(error.size))
+        self._is_will_discarded = False
+        self._end_after_backlog(partial(super()._fail, error))
+
+    def _end_after_backlog(self, ending: Callable[[], None]) -> None:
+        if self._state is State.CONNECTED:
+            self._ending = ending  # An ending that this replaces came later in the stream.
+            self._stop_reading()
+        else:
+            ending()
+
+    def _end(self, reason_code: int | None, *, will_wanted: bool) -> None:
+        self._discard_backlog()
+        super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
+
+    def _discard_backlog(self) -> None:
+        self._backlog = self._repeated = self._ending = None
+        self._backlog_bytes = 0
+
+    _handlers: ClassVar[dict[int, Handler]] = {
+        **ServerConnection._handlers,
+        PacketType.CONNECT: _on_connect,
+        PacketType.PUBREL: _on_pubrel,
+        PacketType.DISCONNECT: _on_disconnect,
+    }
