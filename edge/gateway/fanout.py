@@ -114,8 +114,10 @@ class Fanout:
         if several := self._overlaps.take(route):
             self._deliver_to_some_once(holders, several, route, record, outgoing)
         else:
+            partition, offset = route.partition, route.offset
             for connection, subscription in holders.items():
-                self._deliver(connection, subscription, record, outgoing, ())
+                if not subscription.is_newer_than(partition, offset):
+                    self._deliver(connection, subscription, record, outgoing, ())
         self._order.delivered(route.partition, route.offset)
 
     def _deliver_to_some_once(
@@ -131,7 +133,8 @@ class Fanout:
             client_id = connection.client_id
             matching = several.get(client_id)
             if matching is None:
-                self._deliver(connection, subscription, record, outgoing, ())
+                if not subscription.is_newer_than(route.partition, route.offset):
+                    self._deliver(connection, subscription, record, outgoing, ())
             elif matching:
                 several[client_id] = ()  # the records for its other filters bring it nothing
                 is_own = client_id == record.client_id

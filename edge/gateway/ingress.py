@@ -95,6 +95,7 @@ class Ingress:
         *, check_payload_format: bool = False,
         partition: Callable[[bytes], int] = lambda _topic: BY_RECORD_KEY,
         max_packet_size: int = MAX_PACKET_BYTES,
+        on_durable: Callable[[int, int], None] = lambda _partition, _offset: None,
     ) -> None:  # fmt: skip
         """Args: `check_payload_format` has messages refused that say that they are UTF-8 text, and are not."""
         self._topic = topic
@@ -105,6 +106,7 @@ class Ingress:
         self._counters = counters
         self._max_held = max_held_bytes
         self._checks_format = check_payload_format
+        self._on_durable = on_durable
         self._max_client = max_held_bytes // _CLIENT_SHARE
         self._max_record = max(max_packet_size, MAX_PACKET_BYTES) + ENVELOPE_BYTES
         self._held = 0
@@ -312,6 +314,8 @@ class Ingress:
             self.tracer.appended(held, error, message)
         if error is None and held.detour is not None:
             held.detour.done(message)
+        elif error is None and message.offset() is not None:  # a deduplicated retry has no offset
+            self._on_durable(*position_of(message))  # later subscriptions start after this offset (I15)
         if error is None and held.retained is not None and self.retaining is not None:
             packet = held.packet  # Where it stands, is known only now.
             self.retaining.append(

@@ -35,8 +35,8 @@ class Subscription:
     subscription_id: int | None = None
     """MQTT 5 identifier to send along."""
     floors: tuple[int, ...] = ()
-    """In a session that outlives its connection: the highest offset that was seen of each partition of `tbmq.msg.all`
-    when the client subscribed. What stands there or before was published before."""
+    """The highest known offset of each partition of `tbmq.msg.all` when the client subscribed. Messages up to there
+    predate the subscription."""
     by_administrator: bool = False
     """Whether an administrator made it, whatever the client's rules."""
 

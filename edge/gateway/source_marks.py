@@ -26,7 +26,7 @@ class SourceMarks:
         return len(self._marks)
 
     def see(self, partition: int, offset: int) -> None:
-        """A record of this source position came, whatever its filter."""
+        """Note an offset that exists: its routed record arrived, or this gateway appended it."""
         if is_of_rule(partition):
             return
         if offset > self._seen.get(partition, -1):

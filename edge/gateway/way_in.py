@@ -44,6 +44,7 @@ class WayIn:
             check_payload_format=config.check_payload_format,
             partition=life.partitioner.for_producer,
             max_packet_size=config.max_packet_size,
+            on_durable=life.marks.see,
         )
         self.barrier: LogBarrier[Held] = LogBarrier(
             life.kafka, topics.subscriptions, life.tables, tail, self._release

@@ -135,7 +135,13 @@ class Copies:
             return True  # The latter come by the log of its session.
         place = retained.partition, retained.offset
         decision = self._order.decide(
-            reading.kind, connection, reading.since, reading.filter, retained.topic, *place
+            reading.kind,
+            connection,
+            reading.since,
+            reading.filter,
+            retained.topic,
+            *place,
+            subscription.is_newer_than,
         )
         if decision is Decision.WAIT:
             self._waits = True

@@ -124,9 +124,16 @@ class LiveOrder(Generic[Subscriber]):
     # what is to be sent
 
     def decide(
-        self, kind: Kind, subscriber: Subscriber, since: int, filter: str, topic: str, partition: int,
+        self,
+        kind: Kind,
+        subscriber: Subscriber,
+        since: int,
+        filter: str,
+        topic: str,
+        partition: int,
         offset: int,
-    ) -> Decision:  # fmt: skip
+        predates: Callable[[int, int], bool] = lambda _partition, _offset: False,
+    ) -> Decision:
         """What to do with a copy.
 
         Args:
@@ -136,10 +143,11 @@ class LiveOrder(Generic[Subscriber]):
             filter: Of the subscription.
             topic: Of the message.
             partition: Where it was published.
-            offset: Its place there.
+            offset: Its offset there.
+            predates: Whether a partition and offset predate the subscription, which did not receive that message.
         """
         came = self._came.get((filter, topic))
-        if came is not None and came.partition == partition:
+        if came is not None and came.partition == partition and not predates(partition, came.offset):
             if kind is Kind.AGAIN and came.retained > offset:
                 return Decision.SKIP
             if came.tick > since and came.offset > offset:

@@ -120,13 +120,13 @@ class PlayedConnection:
 class Setting:
     """An ingress between the two, with the barrier in the test's hand."""
 
-    def __init__(self, max_held: int = 1 << 20, *, check_payload_format: bool = False) -> None:
+    def __init__(self, max_held: int = 1 << 20, **options) -> None:
         self.kafka, self.connection, self.counters = PlayedKafka(), PlayedConnection(), Counters()
         self.fresh = FreshRoutes()
         self.waiting: list[Held] = []
         self.ingress = Ingress(
             "publishes", cast(Appender, self.kafka), self.fresh, self.counters, max_held,
-            check_payload_format=check_payload_format,
+            **options,
         )  # fmt: skip
         self.ingress.through(self.waiting.append)
         self.ingress.retaining = RetainedWriter("retained", cast(Appender, self.kafka), lambda: {0: 5, 1: 6})
