@@ -46,7 +46,7 @@ def measure_filters(environment: Environment) -> Result:
 
 
 def _loads(host: str, port: int, count: int) -> dict[str, FiltersLoad]:
-    loads = {}
+    loads: dict[str, FiltersLoad] = {}
     for kind, is_persistent in (("clean", False), ("persistent", True)):
         loads |= {
             f"{kind} tenth": FiltersLoad(host, port, count // 10, _PER_PACKET, is_persistent),

@@ -123,8 +123,10 @@ class PacketHandler:
                 part.reject(rejected)
             self._add_all(connection, parts, done)
 
-        if (groups or claims) and not connection.is_given_up:
+        if (groups or claims) and connection.core.state is not State.CLOSED:
             return look_up_first()
+        for part in parts:  # lookups for a closed connection would delay the client's next one
+            part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))
         self._add_all(connection, parts, done)
         return None
 

@@ -180,6 +180,14 @@ async def test_a_close_follows_queued_changes_without_waiting_for_retained_messa
     assert len(gateway.local) == len(gateway.marks) == 0
 
 
+@pytest.mark.parametrize("gateway", ["APPLICATION"], indirect=True)
+async def test_a_close_skips_queued_lookups(gateway):
+    gateway.subscribe([f"$share/g/{filter}" for filter in FILTERS])
+    gateway.close()
+    await gateway.settle()
+    assert (len(gateway.lookups), gateway.ended) == (1, [0])
+
+
 async def test_a_session_that_may_have_moved_gets_no_queued_subscriptions(gateway):
     gateway.subscribe(FILTERS)
     gateway.client.is_given_up = True
