@@ -48,6 +48,7 @@ log = logging.getLogger(__name__)
 
 _DRAIN_TIMEOUT = 30.0  # seconds that a closed connection's backlog waits for Kafka; as long as a CONNECT does
 _STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 publishes are dropped
+_DECODED_AT_ONCE = 16 << 10  # bytes of filters before other clients run; `flush` schedules the rest (I10)
 _HEARD_WHILE_SLOW = 65_536
 """Bytes that a client may send while its socket takes no more: what it asks, whose answers have to wait."""
 _FAREWELL = (
@@ -344,9 +345,10 @@ class Connection(asyncio.Protocol):
         self.react()
         core = self.core
         if self._is_full or core.has_pending_input:
-            while core.can_resume(publishes_durable=not self.held_bytes):
+            decoded = 0
+            while decoded < _DECODED_AT_ONCE and core.can_resume(publishes_durable=not self.held_bytes):
                 self._cancel_stall_timer()
-                core.resume()
+                decoded += core.resume()
                 self.react()
             if core.has_backlog and self.held_bytes:
                 self.settled = self._publishes_settled

@@ -16,7 +16,7 @@ Consecutive packets of one kind are pipelined. PINGREQ, AUTH and acknowledgement
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import ClassVar
 
@@ -24,10 +24,10 @@ from edge.mqtt.errors import PacketTooLargeError, RemoteProtocolError
 from edge.mqtt.events import OversizeReceived, PublishDropped
 from edge.mqtt.inflight import Inbound
 from edge.mqtt.limits import ServerLimits
-from edge.mqtt.packets import Connect, Disconnect, Publish, PubRel
+from edge.mqtt.packets import Connect, Disconnect, Packet, Publish, PubRel
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import PacketType
-from edge.mqtt.reading import READERS
+from edge.mqtt.reading import READERS, STEP_BYTES, read_in_steps
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.server import ServerConnection
 from edge.mqtt.states import RECEIVABLE_BITS, Side, State
@@ -49,6 +49,7 @@ class OrderedServerConnection(ServerConnection):
         "_change_bytes",
         "_change_kind",
         "_change_sizes",
+        "_decoding",
         "_ending",
         "_is_shedding",
         "_is_will_discarded",
@@ -61,6 +62,7 @@ class OrderedServerConnection(ServerConnection):
         self._backlog_bytes = 0
         self._repeated: Publish | PubRel | None = None  # ahead of the backlog; waits for its identifier
         self._ending: Callable[[], None] | None = None  # behind the backlog
+        self._decoding: Iterator[Packet | None] | None = None  # of the backlog's first packet
         self._change_sizes: list[int] = []
         self._change_bytes = self._change_kind = 0
         self._keeps_connect = self._is_will_discarded = self._is_shedding = False
@@ -104,8 +106,13 @@ class OrderedServerConnection(ServerConnection):
             )
         return kind == PacketType.PUBREL or not self._change_sizes
 
-    def resume(self) -> None:
-        """Process the first waiting packet. Handle ``events_received`` before asking ``can_resume`` again."""
+    def resume(self) -> int:
+        """Process the first waiting packet. Handle ``events_received`` before asking ``can_resume`` again.
+
+        Returns:
+            The bytes of filters decoded, so that the caller can yield to others. A large packet takes several calls.
+        """
+        decoded = 0
         self._is_shedding = False
         repeated, self._repeated = self._repeated, None
         try:
@@ -114,7 +121,7 @@ class OrderedServerConnection(ServerConnection):
             elif repeated is not None:
                 self._on_pubrel(repeated)
             elif self._backlog:
-                self._process(*self._backlog.popleft())
+                decoded = self._process(self._backlog)
             elif self._ending is not None:
                 self._ending()
         except RemoteProtocolError as error:
@@ -122,6 +129,7 @@ class OrderedServerConnection(ServerConnection):
             self._fail(error)
         self._backlog = self._backlog or None
         self._update_receivable()
+        return decoded
 
     def shed(self) -> None:
         """Drop waiting QoS 0 publishes, and new ones until the backlog moves, so that pings can be read."""
@@ -214,14 +222,24 @@ class OrderedServerConnection(ServerConnection):
             packet.qos or (packet.topic and packet.properties.topic_alias)
         )
 
-    def _process(self, first: int, body: bytes) -> None:
-        kind = first >> 4
-        self._backlog_bytes -= len(body) + _OVERHEAD
-        self._handlers[kind](self, READERS[kind](first, body, self._version))
+    def _process(self, backlog: deque[tuple[int, bytes]]) -> int:
+        first, body = backlog[0]
+        kind, decoded = first >> 4, 0
         if _CHANGES >> kind & 1:
+            decoded = min(len(body), STEP_BYTES)
+            self._decoding = self._decoding or read_in_steps(first, body, self._version)
+            if (packet := next(self._decoding)) is None:
+                return decoded
+            self._decoding = None
             self._change_kind = kind
             self._change_sizes.append(len(body))
             self._change_bytes += len(body)
+        else:
+            packet = READERS[kind](first, body, self._version)
+        backlog.popleft()
+        self._backlog_bytes -= len(body) + _OVERHEAD
+        self._handlers[kind](self, packet)
+        return decoded
 
     def _is_unanswered(self, packet_id: int) -> bool:
         return self._inbound.get(packet_id) not in (None, Inbound.QOS_2_CONFIRMED)
@@ -266,7 +284,7 @@ class OrderedServerConnection(ServerConnection):
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
 
     def _discard_backlog(self) -> None:
-        self._backlog = self._repeated = self._ending = None
+        self._backlog = self._decoding = self._repeated = self._ending = None
         self._backlog_bytes = 0
 
     _handlers: ClassVar[dict[int, Handler]] = {

@@ -4,7 +4,7 @@ A reader gets the first byte, the body and the version, and knows nothing of a c
 ``RemoteProtocolError``.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from contracts.errors import TopicError
 from contracts.topics import SHARE_PREFIX, canonical_filter, validate_filter, validate_topic
@@ -34,6 +34,9 @@ from edge.mqtt.reading_connect import read_connect
 from edge.mqtt.reason_codes import ALLOWED_CODES, SUBACK_CODES_V3, ReasonCode, reason_of_return_code
 
 V5 = ProtocolVersion.V5
+
+STEP_BYTES = 8 << 10
+"""Bytes of filters in one step of ``read_in_steps``: at most 10 ms."""
 
 _TOPIC_CACHE_ENTRIES = 4096
 """Devices publish on few topics over and over; this bounds the cache to about 1.5 MB with the next figure."""
@@ -162,19 +165,38 @@ def _read_connack(_first: int, body: bytes, version: ProtocolVersion) -> ConnAck
     return ConnAck(flags == 1, code, properties)
 
 
-def _read_subscribe(_first: int, body: bytes, version: ProtocolVersion) -> Subscribe:
+def read_in_steps(first: int, body: bytes, version: ProtocolVersion) -> Iterator[Packet | None]:
+    """Decode a SUBSCRIBE or UNSUBSCRIBE: yields None after every ``STEP_BYTES``, and finally the packet."""
+    read = _subscribe_steps if first >> 4 == PacketType.SUBSCRIBE else _unsubscribe_steps
+    return read(body, version)
+
+
+def _read_all_steps(first: int, body: bytes, version: ProtocolVersion) -> Packet:
+    return next(packet for packet in read_in_steps(first, body, version) if packet is not None)
+
+
+def _until_end(cursor: Cursor, read_one: Callable[[], None]) -> Iterator[None]:
+    pause_at = cursor.at + STEP_BYTES
+    while cursor.remaining:
+        if cursor.at >= pause_at:
+            pause_at = cursor.at + STEP_BYTES
+            yield
+        read_one()
+
+
+def _subscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Subscribe | None]:
     cursor = Cursor(body)
     packet_id = _packet_id(cursor)
     properties = read_properties(cursor, PacketType.SUBSCRIBE) if version is V5 else NO_PROPERTIES
     if len(properties.subscription_identifiers) > 1:
         raise violation("a SUBSCRIBE has more than one subscription identifier")
-    subscriptions = []
-    while cursor.remaining:
-        topic_filter = _filter(cursor)
-        subscriptions.append(_subscription(topic_filter, cursor.byte(), version))
+    subscriptions: list[Subscription] = []
+    yield from _until_end(
+        cursor, lambda: subscriptions.append(_subscription(_filter(cursor), cursor.byte(), version))
+    )
     if not subscriptions:
         raise violation("a SUBSCRIBE has no topic filter")  # [MQTT-3.8.3-2]
-    return Subscribe(packet_id, tuple(subscriptions), properties)
+    yield Subscribe(packet_id, tuple(subscriptions), properties)
 
 
 def _filter(cursor: Cursor) -> str:
@@ -216,16 +238,15 @@ def _reasons(cursor: Cursor, codes: frozenset[int]) -> tuple[int, ...]:
     return reasons
 
 
-def _read_unsubscribe(_first: int, body: bytes, version: ProtocolVersion) -> Unsubscribe:
+def _unsubscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Unsubscribe | None]:
     cursor = Cursor(body)
     packet_id = _packet_id(cursor)
     properties = read_properties(cursor, PacketType.UNSUBSCRIBE) if version is V5 else NO_PROPERTIES
-    filters = []
-    while cursor.remaining:
-        filters.append(_filter(cursor))
+    filters: list[str] = []
+    yield from _until_end(cursor, lambda: filters.append(_filter(cursor)))
     if not filters:
         raise violation("an UNSUBSCRIBE has no topic filter")  # [MQTT-3.10.3-2]
-    return Unsubscribe(packet_id, tuple(filters), properties)
+    yield Unsubscribe(packet_id, tuple(filters), properties)
 
 
 def _read_unsuback(_first: int, body: bytes, version: ProtocolVersion) -> UnsubAck:
@@ -276,9 +297,9 @@ READERS: dict[int, Callable[[int, bytes, ProtocolVersion], Packet]] = {
     PacketType.PUBREC: _read_acknowledgement(PubRec, PacketType.PUBREC),
     PacketType.PUBREL: _read_acknowledgement(PubRel, PacketType.PUBREL),
     PacketType.PUBCOMP: _read_acknowledgement(PubComp, PacketType.PUBCOMP),
-    PacketType.SUBSCRIBE: _read_subscribe,
+    PacketType.SUBSCRIBE: _read_all_steps,
     PacketType.SUBACK: _read_suback,
-    PacketType.UNSUBSCRIBE: _read_unsubscribe,
+    PacketType.UNSUBSCRIBE: _read_all_steps,
     PacketType.UNSUBACK: _read_unsuback,
     PacketType.PINGREQ: _read_pingreq,
     PacketType.PINGRESP: _read_pingresp,
