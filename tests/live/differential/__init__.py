@@ -1,0 +1,1 @@
+"""Random client scripts that must have the same outcome on Mosquitto and on SluiceMQ."""
