@@ -159,7 +159,18 @@ def test_a_record_that_is_too_large_is_dropped(spark: SparkSession, broker: Brok
     broker.flush()
     with running_router(spark, broker, tmp_path) as router:
         assert next(broker.records(broker.topics.downlink("n1"), seconds=150)).value == b"small"
-        assert router.supervisor.plan.exact_guard
+        # Kafka's rejection is asynchronous: it fails the query at a later write.
+        while not router.supervisor.plan.exact_guard:
+            assert not router.errors
+            broker.publish("a", b"small")
+            broker.flush()
+            router.thread.join(0.5)
+        broker.publish("a", b"after the restart")
+        broker.flush()
+        assert any(
+            one.value == b"after the restart"
+            for one in broker.records(broker.topics.downlink("n1"), seconds=150)
+        )
 
 
 def test_an_application_whose_topic_is_removed_and_comes_back(

@@ -37,6 +37,10 @@ class TestStore:
         assert store.waiting(0, "a") == WaitingCounts(0, 0, None)
         assert store.counts() == StoreCounts(0, 0, 0)
 
+    def test_the_largest_message(self, store):
+        write(store, message(0, value=bytes(16 << 20)))
+        assert len(store.backlog(0, "a").messages[0].value) == 16 << 20
+
     def test_messages_come_back_in_the_log_s_order(self, store: Store) -> None:
         write(store, message(0), message(3, "b"), message(9))
         write(store, message(10), message(100))

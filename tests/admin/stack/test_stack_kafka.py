@@ -83,6 +83,10 @@ def test_older_topics_are_upgraded_only_on_the_embedded_broker(kafka, unique):
         assert "segment.bytes" not in administration.states(names)[names.sessions].config
         StackKafka(*where, is_embedded=True).prepare_topics([], 4, warnings.append)
         wait_for_setting(administration, names.sessions, "segment.bytes", str(16 << 20))
+        with pytest.raises(AdminError, match="--max-packet-size"):
+            StackKafka(*where, is_embedded=False, max_packet_size=4 << 20).prepare_topics([], 4, print)
+        StackKafka(*where, is_embedded=True, max_packet_size=4 << 20).prepare_topics([], 4, print)
+        wait_for_setting(administration, names.persisted, "max.message.bytes", str(6 << 20))
 
 
 @pytest.mark.live

@@ -18,6 +18,7 @@ from edge.mqtt.writing import write_packet
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.record_limits import check_packet_limit, record_limit
 from kafkaio.topics import create_topics
+from routing.size_guard import SizeLimits, size_limits
 from tests.edge.gateway.delayed.test_on_kafka import Log
 from tests.live.peers import V5, Peer, eventually
 
@@ -38,6 +39,7 @@ async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
 
     gateway, address = await start("gw1", max_packet_size=16 * MIB)
     assert record_limit(kafka, topics.downlink("gw1")) == 18 * MIB
+    assert size_limits(kafka, topics, ["missing"], exact_guard=True) == SizeLimits(18 * MIB)
     peer, payload = await Peer.connect(address), bytes(16 * MIB - 30)
     assert await peer.publish("$delayed/0/t", payload, retain=True) == 0
     await eventually(lambda: gateway.counters.delayed_published, "the scheduler")
@@ -46,7 +48,7 @@ async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
     peer.client.drop()
 
     reader, writer = await asyncio.open_connection(address.host, address.port)
-    will = packets.Will("t", b"", properties=Properties(user_properties=(("n", "v" * 60_000),) * 40))
+    will = packets.Will("t", b"", properties=Properties(user_properties=(("", ""),) * 60_000))
     with closing(writer):
         writer.write(write_packet(packets.Connect("c", V5, will=will), V5))
         assert (await reader.readexactly(4))[3] == 0x95
