@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import signal
 import threading
 from dataclasses import asdict
@@ -28,6 +29,7 @@ from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
+from configuration.sources import file_path
 from contracts.archive import ArchiveFormat
 from contracts.kafka_topics import DEFAULT_PREFIX
 
@@ -203,7 +205,8 @@ def tell_of_console(administration: Administration, *, is_own: bool) -> None:
         if repositories.users.count():
             return
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
-    tell(f"Nobody can log in yet. Create the administrator with:  {setting}sluicemq users add NAME")
+    config = f" --config {shlex.quote(str(file))}" if (file := file_path()) else ""
+    tell(f"Nobody can log in yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
 
 
 def ready_line(stack: Stack) -> str:

@@ -210,8 +210,8 @@ def embedded_stack(
             own_store = ValkeyServer(data.valkey, *free_ports(1))
         sinks = _sinks(options, data, own_store)
         administered = _administration(options, data)
-        if administered:
-            database = {"SLUICEMQ_DATABASE": administered.database}
+        if url := (administered.database if administered else options.database):
+            database = {"SLUICEMQ_DATABASE": url}
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
         jobs = ["router", *(["sink"] if sinks else []), *(["admin"] if administered else [])]
         metrics = MetricsPorts([*(address.node for address in mqtt), *jobs])

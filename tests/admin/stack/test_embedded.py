@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -70,3 +71,12 @@ def test_no_java(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(AdminError, match="install Java 17"), embedded_stack(StackOptions(tmp_path / "data")):
         pass
+
+
+def test_gateways_get_the_identity_database_without_an_administration(tmp_path, monkeypatch):
+    launcher = Mock(side_effect=KeyboardInterrupt)
+    monkeypatch.setattr("admin.stack.embedded._Launcher", launcher)
+    url = f"sqlite:///{tmp_path}/own.db"
+    with pytest.raises(KeyboardInterrupt), embedded_stack(StackOptions(tmp_path, database=url)):
+        pass
+    assert launcher.call_args.args[1].gateway_settings == {"SLUICEMQ_DATABASE": url}
