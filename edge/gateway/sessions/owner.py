@@ -26,7 +26,7 @@ from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
-from kafkaio.topics import partition_count
+from kafkaio.topics import partition_counts
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -66,7 +66,7 @@ class Owner(Role[OwnedPartition]):
             KafkaNotReadyError: Kafka is unreachable, or the session topics differ in their partitions.
         """
         alike = (topics.sessions, topics.session_requests, topics.removed_applications)
-        counts = {topic: partition_count(kafka, topic) for topic in alike}
+        counts = partition_counts(kafka, alike)
         if len(set(counts.values())) > 1:
             found = ", ".join(f"{topic} has {count}" for topic, count in counts.items())
             raise KafkaNotReadyError(f"{found} partitions: give all the same number")
