@@ -314,8 +314,9 @@ class Ingress:
             self.tracer.appended(held, error, message)
         if error is None and held.detour is not None:
             held.detour.done(message)
-        elif error is None and message.offset() is not None:  # a deduplicated retry has no offset
-            self._on_durable(*position_of(message))  # later subscriptions start after this offset (I15)
+        elif error is None and held.connection.seat is not None and message.offset() is not None:
+            # The client's later subscriptions start after this offset (I15). A deduplicated retry reports none.
+            self._on_durable(*position_of(message))
         if error is None and held.retained is not None and self.retaining is not None:
             packet = held.packet  # Where it stands, is known only now.
             self.retaining.append(
