@@ -81,7 +81,7 @@ def _text(value: Any) -> str:
 
 
 def _validate() -> None:
-    from edge.gateway.config import GatewayConfig  # Other commands must not wait for these imports.
+    from edge.gateway.settings.config import GatewayConfig  # Other commands must not wait for these imports.
     from identity.settings import OrderSettings
 
     usually_flags = {"node", "kafka"} - GatewayConfig.configured().keys()

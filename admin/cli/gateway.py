@@ -67,9 +67,9 @@ def gateway(
     """
     # Here, not at the top: help and the other sub-commands must not wait for the data path's libraries.
 
-    from edge.gateway.config import GatewayConfig
+    from admin.node.server import run
     from edge.gateway.errors import GatewayError
-    from edge.gateway.server import run
+    from edge.gateway.settings.config import GatewayConfig
     from identity.errors import IdentityError
     from kafkaio.errors import KafkaIOError
     from stores import StoreError

@@ -12,7 +12,7 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import MessageProperties
-from edge.gateway.retained.view import Retained, RetainedView, Verdict
+from coordinator.retained.view import Retained, RetainedView, Verdict
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
 

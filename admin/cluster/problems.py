@@ -12,7 +12,7 @@ from admin.cluster.states import LIVING, SILENT, StateView
 from contracts.state_record import SESSION_SINK, FailingCheck
 
 _UNANSWERED = 10
-"""More unanswered probes than this mean that the router has stalled (`edge.gateway.probing`)."""
+"""More unanswered probes than this mean that the router has stalled (`coordinator.publishing.probing`)."""
 _ROUTER = "The router"
 
 

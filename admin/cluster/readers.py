@@ -12,9 +12,9 @@ from admin.cluster.states import LIVING, StateView
 from contracts import session_census
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from edge.gateway.delayed.timekeeper import timekeepers_group
-from edge.gateway.sessions.membership import group_of
-from edge.gateway.shares.dispatcher import dispatchers_group
+from coordinator.delayed.scheduler import schedulers_group
+from coordinator.sessions.membership import group_of
+from coordinator.shares.dispatcher import dispatchers_group
 
 ROUTER = "router"
 
@@ -94,7 +94,7 @@ class Readers:
         kinds = {
             group_of(prefix): "sessions",
             dispatchers_group(prefix): "shares",
-            timekeepers_group(prefix): "delayed",
+            schedulers_group(prefix): "delayed",
         }
         if name in kinds:
             return kinds[name]

@@ -10,36 +10,36 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Protocol
 
 from contracts.state_record import Authentication
-from edge.gateway.announcements import announce
-from edge.gateway.cluster_part import ClusterPart
-from edge.gateway.config import GatewayConfig
-from edge.gateway.connection import Connection, Outbox
-from edge.gateway.counters import Counters
-from edge.gateway.fanout import Fanout
-from edge.gateway.kafka_setup import essential_topics
+from coordinator.kafka_setup import essential_topics
+from coordinator.publishing.lost_offsets import UsedOffset, check_offsets
+from coordinator.sessions.membership import group_of
+from coordinator.sessions.node_id import await_sole_use
+from coordinator.sessions.service import ClusterPart
+from coordinator.subscriptions.tail import SubscriptionTail
+from coordinator.subscriptions.view import SubscriptionView
+from edge.gateway.connection_events import ConnectionEvents
+from edge.gateway.connections.connection import Connection, Outbox
+from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.fanout import Fanout
+from edge.gateway.delivery.pipeline import DeliveryPipeline
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.lost_offsets import UsedOffset, check_offsets
-from edge.gateway.metrics.checks import KafkaCheck
-from edge.gateway.metrics.component_health import ComponentHealth
-from edge.gateway.metrics.signs import Signs
-from edge.gateway.node_life import NodeLife
-from edge.gateway.reception import Reception
-from edge.gateway.retained.retention import Retention
-from edge.gateway.self_report import SelfReport
-from edge.gateway.session_delivery import SessionDelivery
-from edge.gateway.sessions.membership import group_of
-from edge.gateway.sessions.node_id import await_sole_use
+from edge.gateway.monitoring.metrics.checks import KafkaCheck
+from edge.gateway.monitoring.metrics.component_health import ComponentHealth
+from edge.gateway.monitoring.metrics.indicators import Indicators
+from edge.gateway.monitoring.status_reporter import StatusReporter
+from edge.gateway.monitoring.tracing.tracer import Tracer
+from edge.gateway.monitoring.tracing.tracing import Tracing
+from edge.gateway.publish.pipeline import PublishPipeline, Views
 from edge.gateway.sessions.requests import Requests
-from edge.gateway.shares.view import ShareView
-from edge.gateway.subscription_log import SubscriptionTail
-from edge.gateway.tracing.tracer import Tracer
-from edge.gateway.tracing.tracing import Tracing
-from edge.gateway.way_in import Views, WayIn
+from edge.gateway.settings.config import GatewayConfig
+from edge.gateway.subscriptions.retained.service import Retention
 from kafkaio.clients import START_TIMEOUT
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.offsets import from_end
 from kafkaio.reader import LogReader
+from telemetry.announcements import announce
+from telemetry.counters import Counters
 from telemetry.health import Asked
 
 if TYPE_CHECKING:
@@ -72,12 +72,12 @@ class Gateway:
         self.limits = config.mqtt_limits
         self.listeners = Listeners(config, self._connection, self.counters)
         self._access = self._make_access()
-        life = NodeLife(config, self.counters, on_fatal)
+        life = EdgeContext(config, self.counters, on_fatal)
         self._me, self._local, self._appender = life.me, life.local, life.appender
         self._make_logs(life)
         views = self._views(life)
-        self._way_in = WayIn(life, self._tail, views, self._retention, self._requests)
-        self._delivery = SessionDelivery(life, self._retention, self._requests, self.limits)
+        self._way_in = PublishPipeline(life, self._tail, views, self._retention, self._requests)
+        self._delivery = DeliveryPipeline(life, self._retention, self._requests, self.limits)
         self._part = ClusterPart(life, self._way_in, self._delivery, self._retention, self._requests, views)
         self._way_in.pulse = self._part.pulse
         self.delayed, self.sessions, self.dispatcher = (
@@ -85,17 +85,17 @@ class Gateway:
             self._part.clients,
             self._part.dispatcher,
         )
-        self._reception = Reception(
+        self._reception = ConnectionEvents(
             life, self._way_in, self._delivery, self._part, self._tracing, self._access
         )
         self.health = self._make_health(life)
-        self._report = SelfReport(
+        self._report = StatusReporter(
             life, self._way_in, self._connection(), lambda: self._part.owner.liveness.living,
             lambda: self.listeners.addresses, self._authentication, self.health,
         )  # fmt: skip
         self._reception.system = self._report.system
         self._make_way_out(life)
-        self.signs = Signs(
+        self.signs = Indicators(
             life.appender, self._way_in.ingress, self._way_in.probing, self._part.pulse, life.local,
             self._retention.view, life.fresh, lambda: self._report.system.connections,
         )  # fmt: skip
@@ -114,7 +114,7 @@ class Gateway:
             lambda connection: self._delivery.subscribing.drop_unauthorized(connection),
         )  # fmt: skip
 
-    def _make_logs(self, life: NodeLife) -> None:
+    def _make_logs(self, life: EdgeContext) -> None:
         """What is read from its beginning, or always: subscriptions, retained messages, answers, traces."""
         kafka, topics, node, counters = life.kafka, life.topics, life.node, life.counters
         self._tail = SubscriptionTail(
@@ -128,7 +128,7 @@ class Gateway:
             counters, lambda: self._tail.positions,
         )  # fmt: skip
 
-    def _make_health(self, life: NodeLife) -> ComponentHealth:
+    def _make_health(self, life: EdgeContext) -> ComponentHealth:
         topics = essential_topics(life.topics, life.node)
         return ComponentHealth(
             {
@@ -140,12 +140,12 @@ class Gateway:
             }
         )
 
-    def _views(self, life: NodeLife) -> Views:
-        return lambda is_stopping: ShareView(
+    def _views(self, life: EdgeContext) -> Views:
+        return lambda is_stopping: SubscriptionView(
             life.kafka, life.topics.subscriptions, life.tables, self._tail, life.groups, is_stopping
         )
 
-    def _make_way_out(self, life: NodeLife) -> None:
+    def _make_way_out(self, life: EdgeContext) -> None:
         """Routed records, on their way to clients that are served while they are connected."""
         self._fanout = Fanout(
             life.local, life.marks, life.counters, self._way_in.probing.answered, self.sessions.connected,

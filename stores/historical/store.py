@@ -70,7 +70,7 @@ class StatisticsStore:
         """A counter over time: a point for each node and step in which there is a value, by node and time.
 
         Args:
-            counter: Its name in `edge/gateway/counters.py`, `connections_now` or `subscriptions_now`.
+            counter: Its name in `telemetry/counters.py`, `connections_now` or `subscriptions_now`.
             from_ms: The beginning of the first step, ms since 1970.
             to_ms: The end.
             step_ms: A step's length.

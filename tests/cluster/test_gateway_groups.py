@@ -9,16 +9,16 @@ import pytest
 
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.config import GatewayConfig
+from coordinator.sessions.membership import group_of
 from edge.gateway.gateway import Gateway
-from edge.gateway.sessions.membership import group_of
+from edge.gateway.settings.config import GatewayConfig
 from kafkaio import NewTopic
 from kafkaio.clients import new_admin, new_producer
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.topics import create_topics
 from kafkaio.transactions import fencing_producer
-from tests.edge.gateway.sessions.test_cluster import join
-from tests.edge.gateway.shares.test_dispatcher import GROUP, Members
+from tests.coordinator.sessions.test_cluster import join
+from tests.coordinator.shares.test_dispatcher import GROUP, Members
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from admin.stack.wheel import packages
 from configuration.catalog import OTHER_VARIABLES, SETTINGS
-from edge.gateway.config import GatewayConfig
+from edge.gateway.settings.config import GatewayConfig
 
 ROOT = Path(__file__).parents[2]
 

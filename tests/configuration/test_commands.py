@@ -16,7 +16,7 @@ GATEWAY = 'kafka = "127.0.0.1:1"\nstore = "redis://:hush@cache"\n[gateway]\nnode
 @pytest.fixture
 def gateways(monkeypatch):
     started = []
-    monkeypatch.setattr("edge.gateway.server.run", started.append)
+    monkeypatch.setattr("admin.node.server.run", started.append)
     monkeypatch.setattr("telemetry.logs.configure_logs", lambda *_, **__: None)
     return started
 

@@ -5,7 +5,7 @@ import pytest
 from configuration.catalog import SETTINGS
 from configuration.sources import select_file
 from configuration.unknown_names import unknown_names
-from edge.gateway.config import GatewayConfig
+from edge.gateway.settings.config import GatewayConfig
 from identity.settings import load_settings
 
 

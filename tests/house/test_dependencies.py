@@ -21,6 +21,7 @@ ROOMS = (
     "contracts",
     "edge",
     "identity",
+    "coordinator",
     "kafkaio",
     "routing",
     "stores",

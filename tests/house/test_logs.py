@@ -9,7 +9,18 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-ROOMS = ("configuration", "edge", "identity", "kafkaio", "routing", "stores", "sinks", "telemetry", "admin")
+ROOMS = (
+    "configuration",
+    "coordinator",
+    "edge",
+    "identity",
+    "kafkaio",
+    "routing",
+    "stores",
+    "sinks",
+    "telemetry",
+    "admin",
+)
 _LEVELS = {"debug", "info", "warning", "error", "exception", "critical", "log"}
 _SECRET = {
     "payload",

@@ -42,7 +42,15 @@ def modules_of(*folders):
 SPARK = ["pyspark", "pyarrow", "pandas"]
 NEEDS = {
     "": modules_of(
-        "configuration", "contracts", "edge", "identity", "kafkaio", "stores", "telemetry", "admin/cli"
+        "configuration",
+        "contracts",
+        "coordinator",
+        "edge",
+        "identity",
+        "kafkaio",
+        "stores",
+        "telemetry",
+        "admin/cli",
     )
     - {"stores.postgresql"},
     "postgresql": ["stores.postgresql"],

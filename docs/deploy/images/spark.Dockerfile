@@ -19,6 +19,7 @@ WORKDIR /source
 COPY pyproject.toml setup.cfg README.md spark-defaults.conf ./
 COPY configuration/ configuration/
 COPY contracts/ contracts/
+COPY coordinator/ coordinator/
 COPY edge/ edge/
 COPY identity/ identity/
 COPY routing/ routing/

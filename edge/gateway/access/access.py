@@ -10,12 +10,11 @@ from collections.abc import Callable
 
 from contracts.state_record import Authentication
 from edge.gateway.access.admitted import Admitted
+from edge.gateway.access.authenticator import Authenticator, Entry, LetIn
 from edge.gateway.access.chains import Chains, described
-from edge.gateway.access.entrance import Entrance, Entry, LetIn
-from edge.gateway.access.turned_away import TurnedAway
+from edge.gateway.access.rejected import TurnedAway
 from edge.gateway.access.watching import Sources, Watching
-from edge.gateway.connection import Connection
-from edge.gateway.counters import Counters
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from identity.blocked import BlockedClients
 from identity.chain import Chain
@@ -24,6 +23,7 @@ from identity.settings import load_settings
 from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders
 from identity.unauthorized import UnauthorizedClients
+from telemetry.counters import Counters
 
 _NOBODY_ASKED = Authentication()
 
@@ -56,7 +56,7 @@ class Access:
         self._watching: Watching | None = None
         if database is not None:
             self._turned_away = TurnedAway(UnauthorizedClients(database).record)
-        self._entrance = Entrance(
+        self._entrance = Authenticator(
             Entry(chain, self._admitted, counters, let_in, timeout, self._turned_away, self._revised)
         )
         if database is not None:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from edge.gateway.access.identities import Identity
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 

@@ -14,10 +14,10 @@ from typing import Protocol
 
 from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
+from edge.gateway.access.authenticator import Authenticator
 from edge.gateway.access.chains import Chains, Rebuilt
-from edge.gateway.access.entrance import Entrance
 from edge.gateway.access.identities import Identity
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 from identity.block_list import Block, BlockList
 from identity.credentials import Credentials
@@ -84,7 +84,7 @@ class Watching:
     """Looks, and has what changed take effect."""
 
     def __init__(
-        self, sources: Sources, admitted: Admitted, entrance: Entrance, period: float = PERIOD
+        self, sources: Sources, admitted: Admitted, entrance: Authenticator, period: float = PERIOD
     ) -> None:
         """Prepare to look; `read_blocks` comes first."""
         self._sources = sources

@@ -13,7 +13,7 @@ from edge.gateway.limits.rate import Rate, Window
 from edge.gateway.limits.settings import LimitSettings
 
 if TYPE_CHECKING:
-    from edge.gateway.connection import Connection
+    from edge.gateway.connections.connection import Connection
 
 
 class ClientRates:
@@ -62,7 +62,7 @@ def _keyed(windows: Sequence[Window]) -> KeyedRates | None:
 
 
 def _is_persistent_device(connection: Connection) -> bool:
-    return connection.is_kept and connection.seat is not None and connection.seat.client_type == DEVICE
+    return connection.is_kept and connection.handle is not None and connection.handle.client_type == DEVICE
 
 
 def open_rates(settings: LimitSettings, wake: Callable[[Connection], None]) -> ClientRates | None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from edge.gateway.limits.rate import Rate, take
 
 if TYPE_CHECKING:
-    from edge.gateway.connection import Connection
+    from edge.gateway.connections.connection import Connection
 
 
 class Outflow:

@@ -6,9 +6,9 @@ from pydantic import field_validator
 
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
+from coordinator.sessions.quotas import Quotas
 from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.gateway.limits.longest import Longest
-from edge.gateway.limits.quotas import Quotas
 from edge.gateway.limits.rate import Window, parse_windows
 
 

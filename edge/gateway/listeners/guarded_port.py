@@ -18,11 +18,11 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from edge.gateway.connection import Connection
-from edge.gateway.counters import Counters
+from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.gateway.listeners.certificates import Certificates
 from edge.gateway.listeners.proxy_header import ProxyHeader, ProxyHeaderError
+from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from edge.gateway.config import GatewayConfig
-from edge.gateway.connection import Connection
-from edge.gateway.counters import Counters
+from edge.gateway.connections.connection import Connection
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 from edge.gateway.listeners.guarded_port import GuardedPort, Guards
 from edge.gateway.listeners.settings import WEBSOCKET_PATH
 from edge.gateway.listeners.websocket import WebSocket
+from edge.gateway.settings.config import GatewayConfig
+from telemetry.counters import Counters
 
 _BACKLOG = 4096  # connections that may wait: all clients of a gateway that died come at once
 Shell = Callable[[], tuple[Connection, asyncio.Protocol]]

@@ -20,7 +20,7 @@ from websockets.protocol import SEND_EOF, Event, State
 from websockets.server import ServerProtocol
 from websockets.typing import Subprotocol
 
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 
 _FAREWELL = 5.0  # seconds for a client to end its side when ours has ended
 _REQUEST_BYTES = 16_384  # of an upgrade request; browsers with full cookie jars stay below

@@ -8,9 +8,9 @@ from functools import partial
 from contracts import command_answer, session_event
 from contracts.command_answer import DONE, MOVED, CommandAnswer
 from contracts.session_event import ChangeWanted
-from edge.gateway.connection import Connection
-from edge.gateway.subscribing import Subscribing
+from edge.gateway.connections.connection import Connection
 from edge.gateway.subscriptions.packet_handler import Answer
+from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties

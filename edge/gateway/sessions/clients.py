@@ -27,19 +27,19 @@ from contracts.session_event import (
 )
 from contracts.shared_record import is_group
 from contracts.wall_clock import epoch_ms
-from edge.gateway.admission import is_bridge_state
-from edge.gateway.applications.client_types import ClientTypes
-from edge.gateway.connection import Connection
-from edge.gateway.counters import Counters
+from coordinator.sessions.ownership import Process
+from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.limits.longest import Longest
-from edge.gateway.sessions.ownership import Process
-from edge.gateway.sessions.seat import Phase, Seat
+from edge.gateway.publish.admission import is_bridge_state
 from edge.gateway.sessions.will_publishing import is_oversize, will_of
+from edge.gateway.settings.client_types import ClientTypes
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
@@ -82,23 +82,23 @@ class Clients:
         self._persistence = persistence
         self._types = types or ClientTypes()
         self._longest = longest or Longest()
-        self._seats: dict[str, Seat] = {}
-        self._newest: dict[str, Seat] = {}
+        self._handles: dict[str, SessionHandle] = {}
+        self._newest: dict[str, SessionHandle] = {}
         self._asking: dict[str, float] = {}
         self._loop = asyncio.get_running_loop()
         self._sweeper: asyncio.TimerHandle | None = None
         self._emptied = asyncio.Event()
 
     def __len__(self) -> int:
-        return len(self._seats)
+        return len(self._handles)
 
     def connected(self, client_id: str) -> Connection | None:
         """The client's connection, if it is let in here."""
-        seat = self._newest.get(client_id)
-        return seat.connection if seat is not None and seat.phase is Phase.CONNECTED else None
+        handle = self._newest.get(client_id)
+        return handle.connection if handle is not None and handle.phase is Phase.CONNECTED else None
 
     def __iter__(self) -> Iterator[Connection]:
-        return iter([seat.connection for seat in self._seats.values()])
+        return iter([handle.connection for handle in self._handles.values()])
 
     # what connections tell
 
@@ -130,18 +130,18 @@ class Clients:
             connection.core.keep_connect()
         told = connection.client_type
         types = self._types if told is None else self._types.proven(told)
-        seat = connection.seat = Seat(
+        handle = connection.handle = SessionHandle(
             connection, packet, not packet.client_id, self._persistence, types, self._longest
         )
-        self._seats[seat.id] = seat
-        if (older := self._newest.get(seat.client_id)) is not None:
+        self._handles[handle.id] = handle
+        if (older := self._newest.get(handle.client_id)) is not None:
             self._take_over(older)
-        seat.before = self._newest.get(seat.client_id)
-        self._newest[seat.client_id] = seat
-        if seat.before is None:
-            self._ask(seat)
+        handle.before = self._newest.get(handle.client_id)
+        self._newest[handle.client_id] = handle
+        if handle.before is None:
+            self._ask(handle)
         else:
-            seat.before.after = seat
+            handle.before.after = handle
 
     def _refusal(self, connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
         """Why a client is turned away without asking its owner; None when it is not."""
@@ -160,60 +160,60 @@ class Clients:
         """A connection is over."""
         if event.reason_code is not None and event.reason_code >= 0x80:
             self._counters.protocol_errors += 1
-        seat = connection.seat
-        if seat is None:
+        handle = connection.handle
+        if handle is None:
             return  # it never asked
-        if seat.phase is Phase.HELD:
-            self._over(seat)
-        elif seat.phase is Phase.ASKING:
-            self._tell_end(seat, None)
-            self._over(seat)
-        elif seat.phase is Phase.CONNECTED:
-            self._leave(seat, event.will_wanted)
+        if handle.phase is Phase.HELD:
+            self._over(handle)
+        elif handle.phase is Phase.ASKING:
+            self._tell_end(handle, None)
+            self._over(handle)
+        elif handle.phase is Phase.CONNECTED:
+            self._leave(handle, event.will_wanted)
 
     # what owners tell
 
     def granted(self, answer: Granted) -> None:
         """Let a client in, if it is still there."""
-        seat = self._seats.get(answer.connection)
-        if seat is None or seat.phase is not Phase.ASKING:
+        handle = self._handles.get(answer.connection)
+        if handle is None or handle.phase is not Phase.ASKING:
             return  # its `ended` is on its way
         if answer.is_partial:
-            seat.subscriptions += answer.subscriptions
+            handle.subscriptions += answer.subscriptions
             return
-        if seat.subscriptions:
-            answer = replace(answer, subscriptions=(*seat.subscriptions, *answer.subscriptions))
-            seat.subscriptions = ()
-        self._asking.pop(seat.id, None)
-        seat.phase = Phase.CONNECTED
-        seat.is_unfed = answer.is_sent_unknown or bool(answer.sent)
+        if handle.subscriptions:
+            answer = replace(answer, subscriptions=(*handle.subscriptions, *answer.subscriptions))
+            handle.subscriptions = ()
+        self._asking.pop(handle.id, None)
+        handle.phase = Phase.CONNECTED
+        handle.is_unfed = answer.is_sent_unknown or bool(answer.sent)
         if answer.session_present:
-            seat.goes_on()
-        self._around.resume(seat.connection, answer, lambda session: self._accept(seat, answer, session))
+            handle.goes_on()
+        self._around.resume(handle.connection, answer, lambda session: self._accept(handle, answer, session))
 
     def refused(self, answer: Refused) -> None:
         """Turn a client away."""
-        seat = self._seats.get(answer.connection)
-        if seat is not None and seat.phase is Phase.ASKING:
-            self._over(seat)
+        handle = self._handles.get(answer.connection)
+        if handle is not None and handle.phase is Phase.ASKING:
+            self._over(handle)
             self._counters.refused += 1
-            seat.connection.refuse(ReasonCode(answer.reason_code))
+            handle.connection.refuse(ReasonCode(answer.reason_code))
 
     def change_wanted(self, wanted: ChangeWanted) -> None:
         """An administrator changes a client's subscriptions."""
-        seat = self._seats.get(wanted.connection)
-        is_here = seat is not None and seat.phase is Phase.CONNECTED
-        self._around.change(seat.connection if seat is not None and is_here else None, wanted)
+        handle = self._handles.get(wanted.connection)
+        is_here = handle is not None and handle.phase is Phase.CONNECTED
+        self._around.change(handle.connection if handle is not None and is_here else None, wanted)
 
     def disconnect_wanted(self, wanted: DisconnectWanted) -> None:
         """A connection's session goes on elsewhere, or an administrator ends it: do so, or tell that it is gone."""
-        seat = self._seats.get(wanted.connection)
-        if seat is not None:
-            seat.connection.is_given_up |= wanted.is_lost
+        handle = self._handles.get(wanted.connection)
+        if handle is not None:
+            handle.connection.is_given_up |= wanted.is_lost
             if wanted.reason_code == ReasonCode.ADMINISTRATIVE_ACTION:
-                self._end(seat, ReasonCode.ADMINISTRATIVE_ACTION)
+                self._end(handle, ReasonCode.ADMINISTRATIVE_ACTION)
             else:
-                self._take_over(seat)
+                self._take_over(handle)
         else:
             ended = Ended(self._node, self._boot, wanted.connection, None, epoch_ms())
             self._around.send(wanted.client_id, ended)
@@ -223,190 +223,192 @@ class Clients:
 
         Wills that have not reached Kafka, those that wait included, are left to the owners.
         """
-        seats = list(self._seats.values())
-        for seat in seats:
-            seat.leaves_will = True
-            seat.connection.is_given_up = seat.phase in (Phase.CONNECTED, Phase.ENDING, Phase.LINGERING)
-        for seat in seats:
-            if seat.phase is Phase.CONNECTED:
-                seat.connection.disconnect(ReasonCode.SERVER_BUSY)
-            elif seat.phase is Phase.LINGERING:
-                self._leave_will(seat)
+        handles = list(self._handles.values())
+        for handle in handles:
+            handle.leaves_will = True
+            handle.connection.is_given_up = handle.phase in (Phase.CONNECTED, Phase.ENDING, Phase.LINGERING)
+        for handle in handles:
+            if handle.phase is Phase.CONNECTED:
+                handle.connection.disconnect(ReasonCode.SERVER_BUSY)
+            elif handle.phase is Phase.LINGERING:
+                self._leave_will(handle)
 
     async def close(self, patience: float) -> None:
         """Send everybody away, wills included, and wait until the owners know, for so many seconds at most."""
         if self._sweeper:
             self._sweeper.cancel()
-        for seat in list(self._seats.values()):
-            self._end(seat, ReasonCode.SERVER_SHUTTING_DOWN)
-        if self._seats:
+        for handle in list(self._handles.values()):
+            self._end(handle, ReasonCode.SERVER_SHUTTING_DOWN)
+        if self._handles:
             self._emptied.clear()
             try:
                 await asyncio.wait_for(self._emptied.wait(), patience)
             except TimeoutError:
-                log.warning("%d clients' ends are not in Kafka; their owners will find out", len(self._seats))
+                log.warning(
+                    "%d clients' ends are not in Kafka; their owners will find out", len(self._handles)
+                )
 
     # steps
 
-    def _ask(self, seat: Seat) -> None:
-        connection = seat.connection
-        seat.phase = Phase.ASKING
-        seat.before = None
-        self._asking[seat.id] = self._loop.time()
+    def _ask(self, handle: SessionHandle) -> None:
+        connection = handle.connection
+        handle.phase = Phase.ASKING
+        handle.before = None
+        self._asking[handle.id] = self._loop.time()
         if self._sweeper is None:
             self._sweeper = self._loop.call_later(_SWEEP, self._sweep)
         request = ConnectRequested(
-            self._node, self._boot, seat.id, seat.clean_start, seat.expiry, connection.core.version,
-            seat.client_type, epoch_ms(), seat.warning, connection.user_name, connection.host,
+            self._node, self._boot, handle.id, handle.clean_start, handle.expiry, connection.core.version,
+            handle.client_type, epoch_ms(), handle.warning, connection.user_name, connection.host,
             connection.keep_alive, will_of(connection),
         )  # fmt: skip
-        self._around.send(seat.client_id, request)
+        self._around.send(handle.client_id, request)
 
     def _sweep(self) -> None:
         oldest = self._loop.time() - PATIENCE
         for id in [id for id, since in self._asking.items() if since < oldest]:
             self._counters.refused += 1
-            self._seats[id].connection.refuse(ReasonCode.SERVER_UNAVAILABLE)
+            self._handles[id].connection.refuse(ReasonCode.SERVER_UNAVAILABLE)
         self._sweeper = self._loop.call_later(_SWEEP, self._sweep) if self._asking else None
 
-    def _accept(self, seat: Seat, answer: Granted, session: Session | None) -> None:
-        if seat.phase is not Phase.CONNECTED:
+    def _accept(self, handle: SessionHandle, answer: Granted, session: Session | None) -> None:
+        if handle.phase is not Phase.CONNECTED:
             return  # it left while its session was made ready
         self._counters.connects += 1
-        seat.connection.core.accept(
+        handle.connection.core.accept(
             answer.session_present,
-            seat.client_id if seat.is_assigned else None,
+            handle.client_id if handle.is_assigned else None,
             session=session,
-            is_kept=seat.is_persistent,
-            properties=_offer(seat),
+            is_kept=handle.is_persistent,
+            properties=_offer(handle),
         )
-        seat.connection.accepted()
+        handle.connection.accepted()
 
-    def _take_over(self, seat: Seat) -> None:
+    def _take_over(self, handle: SessionHandle) -> None:
         """End a superseded connection, after the packets that it has already sent (I15)."""
-        connection = seat.connection
+        connection = handle.connection
         if connection.is_given_up or not connection.core.has_pending_input:
-            self._end(seat, ReasonCode.SESSION_TAKEN_OVER)
+            self._end(handle, ReasonCode.SESSION_TAKEN_OVER)
             return
         self._counters.takeovers += not connection.core.is_draining
-        seat.leaves_will = True
+        handle.leaves_will = True
         connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
 
-    def _end(self, seat: Seat, reason: ReasonCode) -> None:
+    def _end(self, handle: SessionHandle, reason: ReasonCode) -> None:
         """End a connection, wherever it stands; a will that has to wait is left to its owner.
 
         Whether the session goes on, the owner decides; and this gateway may not be there when the will is due.
         """
         if reason is ReasonCode.SESSION_TAKEN_OVER:
-            self._counters.takeovers += seat.phase is Phase.CONNECTED
-        seat.leaves_will = True
-        if seat.phase in (Phase.HELD, Phase.ASKING):
-            seat.connection.refuse(reason)
-        elif seat.phase is Phase.CONNECTED:
-            seat.connection.disconnect(reason)  # [MQTT-3.1.4-3]
-        elif seat.phase is Phase.LINGERING:
-            self._leave_will(seat)
+            self._counters.takeovers += handle.phase is Phase.CONNECTED
+        handle.leaves_will = True
+        if handle.phase in (Phase.HELD, Phase.ASKING):
+            handle.connection.refuse(reason)
+        elif handle.phase is Phase.CONNECTED:
+            handle.connection.disconnect(reason)  # [MQTT-3.1.4-3]
+        elif handle.phase is Phase.LINGERING:
+            self._leave_will(handle)
 
-    def _leave(self, seat: Seat, will_wanted: bool) -> None:
-        connection = seat.connection
-        seat.phase = Phase.ENDING
-        seat.unsettled = 3 if seat.is_persistent else 2
-        if seat.is_persistent:
-            sent = self._around.detach(connection, lambda: self._settled(seat))
+    def _leave(self, handle: SessionHandle, will_wanted: bool) -> None:
+        connection = handle.connection
+        handle.phase = Phase.ENDING
+        handle.unsettled = 3 if handle.is_persistent else 2
+        if handle.is_persistent:
+            sent = self._around.detach(connection, lambda: self._settled(handle))
             if sent is not None:
-                seat.sent, seat.is_unfed = tuple(sent), False
-        self._around.leave(connection, seat.is_persistent, lambda: self._settled(seat))
+                handle.sent, handle.is_unfed = tuple(sent), False
+        self._around.leave(connection, handle.is_persistent, lambda: self._settled(handle))
         will = connection.will if will_wanted else None
-        delay = min(will.properties.will_delay_interval or 0, seat.expiry) if will else 0
-        seat.linger = delay
+        delay = min(will.properties.will_delay_interval or 0, handle.expiry) if will else 0
+        handle.linger = delay
         if will is None or delay:
-            self._wait_for_publishes(seat)
+            self._wait_for_publishes(handle)
         else:
-            self._publish_will(seat, will)
+            self._publish_will(handle, will)
 
-    def _publish_will(self, seat: Seat, will: Publish) -> None:
-        self._around.publish(seat.connection, will, lambda: self._wait_for_publishes(seat))
+    def _publish_will(self, handle: SessionHandle, will: Publish) -> None:
+        self._around.publish(handle.connection, will, lambda: self._wait_for_publishes(handle))
 
-    def _wait_for_publishes(self, seat: Seat) -> None:
-        connection = seat.connection
+    def _wait_for_publishes(self, handle: SessionHandle) -> None:
+        connection = handle.connection
 
         def settled() -> None:
             connection.settled = None
-            self._settled(seat)
+            self._settled(handle)
 
         if connection.held_bytes:
             connection.settled = settled
         else:
             settled()
 
-    def _settled(self, seat: Seat) -> None:
-        seat.unsettled -= 1
-        if seat.unsettled:
+    def _settled(self, handle: SessionHandle) -> None:
+        handle.unsettled -= 1
+        if handle.unsettled:
             return
-        if seat.linger and seat.leaves_will:
-            self._leave_will(seat)
-        elif seat.linger:
-            self._tell_end(seat, seat.expiry, seat.linger)
-            seat.phase = Phase.LINGERING
-            seat.timer = self._loop.call_later(seat.linger, self._will_due, seat)
+        if handle.linger and handle.leaves_will:
+            self._leave_will(handle)
+        elif handle.linger:
+            self._tell_end(handle, handle.expiry, handle.linger)
+            handle.phase = Phase.LINGERING
+            handle.timer = self._loop.call_later(handle.linger, self._will_due, handle)
         else:
-            self._tell_end(seat, seat.expiry)
-            self._over(seat)
+            self._tell_end(handle, handle.expiry)
+            self._over(handle)
 
-    def _will_due(self, seat: Seat) -> None:
+    def _will_due(self, handle: SessionHandle) -> None:
         """The will that waited goes out."""
-        seat.phase = Phase.ENDING
-        seat.linger = 0
-        seat.unsettled = 1
-        if seat.connection.will is not None:
-            self._publish_will(seat, seat.connection.will)
+        handle.phase = Phase.ENDING
+        handle.linger = 0
+        handle.unsettled = 1
+        if handle.connection.will is not None:
+            self._publish_will(handle, handle.connection.will)
 
-    def _leave_will(self, seat: Seat) -> None:
+    def _leave_will(self, handle: SessionHandle) -> None:
         """The will that waits, or would have to, is its owner's from now on."""
-        if seat.timer:
-            seat.timer.cancel()
-        seat.connection.is_will_left = True
-        self._tell_end(seat, seat.expiry)
-        self._over(seat)
+        if handle.timer:
+            handle.timer.cancel()
+        handle.connection.is_will_left = True
+        self._tell_end(handle, handle.expiry)
+        self._over(handle)
 
-    def _tell_end(self, seat: Seat, expiry: int | None, will_delay: int = 0) -> None:
+    def _tell_end(self, handle: SessionHandle, expiry: int | None, will_delay: int = 0) -> None:
         ended = Ended(
-            self._node, self._boot, seat.id, expiry, epoch_ms(), will_delay, seat.sent, seat.connection.is_will_left,
-            seat.is_unfed,
+            self._node, self._boot, handle.id, expiry, epoch_ms(), will_delay, handle.sent, handle.connection.is_will_left,
+            handle.is_unfed,
         )  # fmt: skip
-        self._around.send(seat.client_id, ended)
+        self._around.send(handle.client_id, ended)
 
-    def _over(self, seat: Seat) -> None:
-        seat.phase = Phase.OVER
-        self._asking.pop(seat.id, None)
-        del self._seats[seat.id]
-        if not self._seats:
+    def _over(self, handle: SessionHandle) -> None:
+        handle.phase = Phase.OVER
+        self._asking.pop(handle.id, None)
+        del self._handles[handle.id]
+        if not self._handles:
             self._emptied.set()
         # The connections of one client id form a queue, of which only the first may hold the session.
-        before, after = seat.before, seat.after
-        seat.before = seat.after = None
+        before, after = handle.before, handle.after
+        handle.before = handle.after = None
         if before is not None:
             before.after = after
             if after is None:
-                self._newest[seat.client_id] = before
+                self._newest[handle.client_id] = before
             else:
                 after.before = before
         elif after is not None:
             self._ask(after)
         else:
-            del self._newest[seat.client_id]
+            del self._newest[handle.client_id]
 
 
 def _may_publish(connection: Connection, will: Publish) -> bool:
     return connection.permissions is None or connection.permissions.publish(will.topic) is not None
 
 
-def _offer(seat: Seat) -> Properties:
+def _offer(handle: SessionHandle) -> Properties:
     # What is not there, a client is told, so that it need not find out by losing messages.
     return Properties(
-        authentication_data=seat.connection.authentication_data,
-        session_expiry_interval=seat.expiry
-        if seat.offer and seat.expiry != seat.offer
+        authentication_data=handle.connection.authentication_data,
+        session_expiry_interval=handle.expiry
+        if handle.offer and handle.expiry != handle.offer
         else None,  # [MQTT-3.2.2-21]
     )
 

@@ -12,13 +12,13 @@ from contracts import session_event
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import ChangeWanted, DisconnectWanted, Granted, Refused, SessionEvent
-from edge.gateway.counters import Counters
-from edge.gateway.gathering import Gathering
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, Message, TopicPartition
 from kafkaio.appender import Appender, Durable
 from kafkaio.batches import Batch
+from kafkaio.batching import Batcher
 from kafkaio.offsets import from_end
 from kafkaio.reader import LogReader
+from telemetry.counters import Counters
 
 _GATHER = (
     0.005  # seconds between appends: in a storm of connects, Kafka takes many events at the cost of one …
@@ -67,7 +67,7 @@ class Requests:
         self._disconnects = topics.disconnects(node)
         self._appender = appender
         self._counters = counters
-        self._waiting: Gathering[tuple[str, SessionEvent, Durable]] = Gathering(
+        self._waiting: Batcher[tuple[str, SessionEvent, Durable]] = Batcher(
             self._send_waiting, _GATHER, _LONGEST
         )
         self._answered: Answered | None = None

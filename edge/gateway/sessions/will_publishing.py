@@ -18,8 +18,8 @@ from contracts.record_sizes import (
 from contracts.session_event import SessionEvent, WillBegun
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
-from edge.gateway.connection import Connection
-from edge.gateway.ingress import message_properties
+from edge.gateway.connections.connection import Connection
+from edge.gateway.publish.ingress import message_properties
 from edge.mqtt.packets import Publish
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Durable
@@ -46,7 +46,7 @@ class WillPublishing:
     def publish(self, connection: Connection, will: Publish, submitted: Callable[[], None]) -> None:
         """Publish a will; call back when it is on its way, or left to the owner."""
         self._check()
-        if connection.seat is None or connection.is_given_up:
+        if connection.handle is None or connection.is_given_up:
             connection.is_will_left = True
             submitted()
             return
@@ -59,7 +59,7 @@ class WillPublishing:
                 self._submit(connection, will)
             submitted()
 
-        begun = WillBegun(connection.seat.id, epoch_ms())
+        begun = WillBegun(connection.handle.id, epoch_ms())
         self._tell(connection.client_id, begun, noted)
 
 

@@ -13,12 +13,12 @@ from functools import partial
 
 from contracts import session_event
 from contracts.topics import is_exclusive
-from edge.gateway.connection import Connection
-from edge.gateway.denied_filters import DeniedFilters
-from edge.gateway.exclusive.exclusive import Exclusive, together, unwrapped
-from edge.gateway.retained.reading import Wish
-from edge.gateway.retained.retention import Turn
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.exclusive import Exclusive, together, unwrapped
 from edge.gateway.subscriptions.registry import Registry, is_application_share
+from edge.gateway.subscriptions.retained.reading import Wish
+from edge.gateway.subscriptions.retained.service import Turn
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from contracts import session_event
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND
-from edge.gateway.application_shares.shares import ApplicationShares
-from edge.gateway.connection import Connection
-from edge.gateway.local_subscriptions import LocalSubscriptions, Subscription
-from edge.gateway.retained.retention import Retention
-from edge.gateway.source_marks import SourceMarks
+from coordinator.shares.applications.shares import ApplicationShares
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.subscriptions.retained.service import Retention
 from edge.gateway.subscriptions.writer import PendingWrites, kind_of
 
 
@@ -25,7 +25,7 @@ class Registry:
     """The structures that must agree on which connection holds which filter."""
 
     local: LocalSubscriptions[Connection]
-    marks: SourceMarks
+    marks: DeduplicationOffsets
     shares: ApplicationShares
     retention: Retention
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
 
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 
 log = logging.getLogger(__name__)

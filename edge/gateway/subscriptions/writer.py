@@ -10,10 +10,10 @@ from contracts.kafka_topics import subscription_partition
 from contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from contracts.topics import is_exclusive
-from edge.gateway.connection import Connection
-from edge.gateway.records_under_way import RecordsUnderWay
-from edge.gateway.sessions.answers import portions_of
-from edge.gateway.shares.memberships import record_of
+from coordinator.sessions.answers import portions_of
+from coordinator.shares.memberships import record_of
+from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.pending_records import PendingRecords
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender, Durable
 
@@ -31,10 +31,10 @@ def log_rejection(error: KafkaError | None, _: Message) -> None:
 
 def kind_of(connection: Connection) -> str:
     """The `kind` of a connection's subscription records."""
-    seat = connection.seat
-    if seat is None or not seat.is_persistent:
+    handle = connection.handle
+    if handle is None or not handle.is_persistent:
         return NODE_KIND
-    return APPLICATION_KIND if seat.client_type == APPLICATION else DEVICE_KIND
+    return APPLICATION_KIND if handle.client_type == APPLICATION else DEVICE_KIND
 
 
 class PendingWrites:
@@ -77,7 +77,7 @@ class SubscriptionWriter:
         self._topic, self._partitions, self._node = topic, partitions, node
         self._appender = appender
         self._send = send
-        self._in_flight = RecordsUnderWay()
+        self._in_flight = PendingRecords()
 
     def put(
         self,
@@ -100,18 +100,18 @@ class SubscriptionWriter:
         self, connection: Connection, added: Sequence[Subscription], expect: Callable[[], Durable]
     ) -> None:
         """Notify a persistent session's owner; `expect` supplies the callback of each event."""
-        seat = connection.seat
-        if seat is not None and seat.is_persistent:
+        handle = connection.handle
+        if handle is not None and handle.is_persistent:
             for portion in portions_of(tuple(added)):
-                self._send(seat.client_id, Subscribed(self._node, seat.id, portion), expect())
+                self._send(handle.client_id, Subscribed(self._node, handle.id, portion), expect())
 
     def report_removed(
         self, connection: Connection, removed: Sequence[str], expect: Callable[[], Durable]
     ) -> None:
         """The same for one batch of removed filters. The owner also tracks a clean session's exclusive filters."""
-        seat = connection.seat
-        if removed and seat is not None and (seat.is_persistent or any(map(is_exclusive, removed))):
-            self._send(seat.client_id, Unsubscribed(self._node, seat.id, tuple(removed)), expect())
+        handle = connection.handle
+        if removed and handle is not None and (handle.is_persistent or any(map(is_exclusive, removed))):
+            self._send(handle.client_id, Unsubscribed(self._node, handle.id, tuple(removed)), expect())
 
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
         """Call back once none of a client's subscription records is in flight."""

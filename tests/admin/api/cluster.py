@@ -28,9 +28,9 @@ from contracts.session_event import (
     Subscription,
 )
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND
-from edge.gateway.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
-from edge.gateway.sessions.ownership import Ownership
-from edge.gateway.shares.memberships import record_of
+from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
+from coordinator.sessions.ownership import Ownership
+from coordinator.shares.memberships import record_of
 
 BOOT = "b"
 

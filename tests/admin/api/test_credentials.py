@@ -62,7 +62,7 @@ def test_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("given", "status", "says"),
     [
-        ({**SENSORS, "name": ""}, 422, "no header"),
+        ({**SENSORS, "name": ""}, 422, "name"),
         ({**SENSORS, "rules": {"publish": ["("]}}, 422, "pattern"),
         ({**SENSORS, "passwort": "x"}, 422, "passwort"),
         ({"kind": "basic", "name": "n", "username": "u"}, 422, "no_password"),
@@ -122,7 +122,7 @@ def test_a_dry_run_reports_widened_rights_and_stores_nothing(admin):
 def test_an_unreadable_import_names_the_cause(admin):
     for content, status, cause in (
         ("Name\nü".encode("latin-1"), 422, "not UTF-8 at line 2"),
-        (b"", 422, "no header"),
+        (b"", 422, "name"),
         (b"a" * ((16 << 20) + 1), 413, "16 MiB"),
     ):
         answer = admin.post("/credentials/import", content=content)

@@ -14,7 +14,7 @@ from admin.cli.addresses import parse_address
 from admin.cli.main import app, main
 from admin.errors import UsageError
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.config import GatewayConfig
+from edge.gateway.settings.config import GatewayConfig
 from tests.conftest import LiveKafka
 
 run = CliRunner().invoke
@@ -93,7 +93,7 @@ def test_gateway_with_a_wrong_node(
 
 def test_gateway_listens_where_it_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     given: list[GatewayConfig] = []
-    monkeypatch.setattr("edge.gateway.server.run", given.append)
+    monkeypatch.setattr("admin.node.server.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")
     gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1"]
     assert command(monkeypatch, *gateway, "--listen-tls", "127.0.0.2:1", "--listen-wss", "[::1]:2") == 0

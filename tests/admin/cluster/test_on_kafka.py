@@ -17,7 +17,7 @@ from admin.kafka_topics import topic_administration
 from contracts import session_census, state_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from edge.gateway.sessions.membership import group_of
+from coordinator.sessions.membership import group_of
 from tests.admin.cluster.house import GATEWAY, ROUTER
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually

@@ -20,7 +20,7 @@ from typer.main import get_command
 from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
-from edge.gateway.config import GatewayConfig
+from edge.gateway.settings.config import GatewayConfig
 from identity import settings as identity_settings
 from routing import job as router
 from sinks import job as sink

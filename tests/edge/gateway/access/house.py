@@ -7,8 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from edge.gateway.access.access import Access
-from edge.gateway.connection import Connection
-from edge.gateway.counters import Counters
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, Packet
 from edge.mqtt.protocol import ProtocolVersion
@@ -19,6 +18,7 @@ from identity.answers import NO_RULES, Answer, ClientType, Rules, Success
 from identity.attempt import ConnectAttempt
 from identity.chain import Chain, Provider
 from identity.database import Database
+from telemetry.counters import Counters
 from tests.edge.gateway.sessions.test_clients import House
 from tests.edge.mqtt.test_reading import read_all
 

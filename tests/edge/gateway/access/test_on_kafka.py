@@ -25,10 +25,10 @@ from identity.database import Database, open_database
 from identity.passwords import hash_password, scram_verifiers
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
-from tests.edge.gateway.conftest import Starting
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import V3_1_1, V5, Peer, eventually, within
 from tests.live.raw import Raw, raw_connection
+from tests.nodes import Starting
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

@@ -7,14 +7,14 @@ from typing import cast
 import pytest
 
 from contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived
-from tests.edge.gateway.subscribing_house import House, PlayedClient
+from tests.edge.gateway.subscriptions.harness import House, PlayedClient
 
 
 def resume(house: House, client: PlayedClient, kept: tuple[Subscription, ...]) -> None:
-    granted = Granted("c", "seat", session_present=True, expiry=60, subscriptions=kept)
+    granted = Granted("c", "handle", session_present=True, expiry=60, subscriptions=kept)
     house.subscribing.resume(cast(Connection, client), granted, lambda: None)
 
 

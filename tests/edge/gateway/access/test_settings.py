@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from edge.gateway.config import GatewayConfig
+from edge.gateway.settings.config import GatewayConfig
 
 
 @pytest.mark.parametrize(

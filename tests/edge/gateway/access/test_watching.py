@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from edge.gateway.access.access import Access
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.mqtt.packets import Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode

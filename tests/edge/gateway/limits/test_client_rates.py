@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from edge.gateway.config import GatewayConfig
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.client_rates import ClientRates, open_rates
 from edge.gateway.limits.rate import take
+from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
@@ -38,7 +38,7 @@ class Limited(House):
         self.rates.accepted(connection)
 
     def resume(self, connection: Connection, *rest: Any) -> None:
-        connection.is_kept = connection.seat is not None and connection.seat.is_persistent
+        connection.is_kept = connection.handle is not None and connection.handle.is_persistent
         super().resume(connection, *rest)
 
     def ended(self, connection: Connection, event: Any) -> None:
@@ -141,8 +141,8 @@ async def test_a_persistent_device_has_a_rate_of_its_own_for_what_is_kept_for_it
     assert house.woken == [device]
     assert device.core.can_deliver_as(2)
     application = house.connected(client_id="app", properties=Properties(session_expiry_interval=60))
-    assert application.seat is not None
-    application.seat.client_type = "APPLICATION"
+    assert application.handle is not None
+    application.handle.client_type = "APPLICATION"
     application.outflow = None
     house.rates.accepted(application)
     assert application.outflow is None

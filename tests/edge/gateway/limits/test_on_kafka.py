@@ -12,10 +12,10 @@ import pytest
 from admin.demo.client import ConnectionLostError
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.protocol import ProtocolVersion
-from tests.edge.gateway.sessions.test_cluster import join, present
+from tests.coordinator.sessions.test_cluster import join, present
 
 if TYPE_CHECKING:
-    from tests.edge.gateway.conftest import Starting
+    from tests.nodes import Starting
 
 pytestmark = pytest.mark.live
 

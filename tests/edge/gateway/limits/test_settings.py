@@ -6,9 +6,9 @@ import pytest
 from pydantic import ValidationError
 
 from contracts.session_event import NEVER
-from edge.gateway.config import GatewayConfig
 from edge.gateway.limits.longest import Longest
 from edge.gateway.limits.rate import Window
+from edge.gateway.settings.config import GatewayConfig
 
 
 def config(**fields: object) -> GatewayConfig:

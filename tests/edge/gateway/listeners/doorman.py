@@ -8,11 +8,10 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
 
-from edge.gateway.config import GatewayConfig
-from edge.gateway.connection import Connection, Outbox
-from edge.gateway.counters import Counters
+from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.listeners.websocket import WebSocket
+from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -27,6 +26,7 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
+from telemetry.counters import Counters
 
 T = TypeVar("T")
 MESSAGE_BYTES = 4_096

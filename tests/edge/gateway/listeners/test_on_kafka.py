@@ -33,7 +33,7 @@ from tests.live.peers import within
 from tests.live.raw import Raw, raw_connection
 
 if TYPE_CHECKING:
-    from tests.edge.gateway.conftest import Starting
+    from tests.nodes import Starting
 
 pytestmark = pytest.mark.live
 

@@ -9,8 +9,8 @@ import pytest
 from pydantic import SecretStr, ValidationError
 
 from configuration.sections.listeners import ClientAuth
-from edge.gateway.config import GatewayConfig
 from edge.gateway.listeners.certificates import CertificateFiles
+from edge.gateway.settings.config import GatewayConfig
 
 
 def configured(monkeypatch: pytest.MonkeyPatch, **environment: str) -> GatewayConfig:

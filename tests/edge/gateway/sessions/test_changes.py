@@ -9,7 +9,7 @@ from typing import Any, cast
 from contracts import command_answer
 from contracts.command_answer import DONE, MOVED, CommandAnswer
 from contracts.session_event import ChangeWanted, Subscription
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.gateway.sessions.changes import Changes
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe

@@ -20,11 +20,10 @@ from contracts.session_event import (
     Subscription,
 )
 from contracts.will_record import Will as KeptWill
-from edge.gateway.connection import Connection, Outbox
-from edge.gateway.counters import Counters
+from coordinator.sessions.ownership import QUOTA_EXCEEDED
+from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.limits.longest import Longest
 from edge.gateway.sessions.clients import Clients, Surroundings
-from edge.gateway.sessions.ownership import QUOTA_EXCEEDED
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
@@ -32,6 +31,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
+from telemetry.counters import Counters
 from tests.edge.mqtt.test_reading import read_all
 
 if TYPE_CHECKING:
@@ -178,8 +178,8 @@ async def test_what_is_kept_is_served_to_who_lets_the_session_end(is_there: bool
     house = House()
     connection = house.connect(clean_start=False)
     house.grant(session_present=is_there)
-    assert connection.seat is not None
-    assert (connection.seat.is_persistent, connection.seat.expiry) == (is_there, 0)
+    assert connection.handle is not None
+    assert (connection.handle.is_persistent, connection.handle.expiry) == (is_there, 0)
 
 
 async def test_a_disconnect_says_how_long_the_session_lasts() -> None:
@@ -368,8 +368,8 @@ async def test_a_delayed_will_of_who_is_taken_over(expiry: int, wills: list[byte
     """Whether a session that lasts goes on, its owner knows."""
     house = House()
     connection = house.connected(properties=lasting(expiry), will=delayed(5))
-    assert connection.seat is not None
-    house.clients.disconnect_wanted(DisconnectWanted("id", connection.seat.id))
+    assert connection.handle is not None
+    house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id))
     assert house.wills == wills
     assert house.words() == ["ConnectionEnded"]
     assert left(house) == [not wills]
@@ -445,8 +445,8 @@ async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None
 async def test_the_will_of_a_connection_that_was_lost_is_its_owners() -> None:
     house = House()
     connection = house.connected(properties=lasting(60), will=delayed(0))
-    assert connection.seat is not None
-    house.clients.disconnect_wanted(DisconnectWanted("id", connection.seat.id, is_lost=True))
+    assert connection.handle is not None
+    house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id, is_lost=True))
     assert house.wills == []
     assert house.words() == ["ConnectionEnded"]
 
@@ -504,9 +504,9 @@ async def test_who_would_have_one_session_too_many_is_told(version: ProtocolVers
 async def test_an_administrators_word_ends_a_connection_and_says_so() -> None:
     house = House()
     connection = house.connected()
-    assert connection.seat is not None
+    assert connection.handle is not None
     connection.core.data_to_send()
-    wanted = DisconnectWanted("id", connection.seat.id, reason_code=ReasonCode.ADMINISTRATIVE_ACTION)
+    wanted = DisconnectWanted("id", connection.handle.id, reason_code=ReasonCode.ADMINISTRATIVE_ACTION)
     house.clients.disconnect_wanted(wanted)
     [told] = read_all(connection.core.data_to_send(), V5)
     assert told == Disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
@@ -517,8 +517,8 @@ async def test_who_is_to_be_changed_is_looked_for_here() -> None:
     changed: list[tuple[Connection | None, ChangeWanted]] = []
     house = House(change=lambda connection, wanted: changed.append((connection, wanted)))
     connection = house.connected()
-    assert connection.seat is not None
-    for id, found in ((connection.seat.id, connection), ("unknown", None)):
+    assert connection.handle is not None
+    for id, found in ((connection.handle.id, connection), ("unknown", None)):
         wanted = ChangeWanted("id", id, "k", (Subscription("a"),))
         house.clients.change_wanted(wanted)
         assert changed.pop() == (found, wanted)

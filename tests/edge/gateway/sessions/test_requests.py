@@ -4,10 +4,10 @@ from unittest.mock import Mock
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import Granted, Subscription, encode
-from edge.gateway.counters import Counters
+from coordinator.sessions.answers import parts_of
 from edge.gateway.sessions import requests
-from edge.gateway.sessions.answers import parts_of
 from kafkaio import Message
+from telemetry.counters import Counters
 from tests.edge.gateway.access.house import until
 
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 from contracts.session_event import WillBegun
-from edge.gateway.connection import Connection
+from edge.gateway.connections.connection import Connection
 from edge.gateway.sessions.will_publishing import WillPublishing
 from edge.mqtt.packets import Publish
 
@@ -24,7 +24,7 @@ class Stage:
         self.durable: list[Callable[..., None]] = []
         self.has_stood_still = False
         self.client = SimpleNamespace(
-            client_id="id", seat=SimpleNamespace(id="c1"), is_given_up=False, is_will_left=False
+            client_id="id", handle=SimpleNamespace(id="c1"), is_given_up=False, is_will_left=False
         )
         self.wills = WillPublishing(self.tell, lambda *_: self.happened.append("submitted"), self.check)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from edge.gateway.server import reload_on_hangup
+from admin.node.server import reload_on_hangup
 from tests.edge.gateway.listeners.doorman import open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (

@@ -13,14 +13,14 @@ from paho.mqtt.enums import CallbackAPIVersion
 from websockets.asyncio.client import connect
 from websockets.typing import Subprotocol
 
-from edge.gateway.config import GatewayConfig
-from edge.gateway.counters import Counters
 from edge.gateway.errors import CertificateFilesError
 from edge.gateway.listeners.listeners import Listeners
+from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
+from telemetry.counters import Counters
 from tests.edge.gateway.listeners.doorman import Doorman, make_slow, open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
@@ -117,7 +117,7 @@ async def test_who_does_not_read_is_slow_and_its_end_is_not_waited_for(
     authority: Authority, settings: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Back-pressure reaches through TLS; and who takes nothing any more is closed all the same."""
-    monkeypatch.setattr("edge.gateway.connection._FAREWELL", 0.2)
+    monkeypatch.setattr("edge.gateway.connections.connection._FAREWELL", 0.2)
     async with (
         open_listeners(**settings) as (doorman, listeners),
         tls_client(listeners.tls, client_context(authority)) as client,

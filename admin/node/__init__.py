@@ -1,0 +1,1 @@
+"""Runs a node: an edge, a coordinator, or both in one process."""

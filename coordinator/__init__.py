@@ -1,0 +1,1 @@
+"""The coordinator role: everything that needs cluster-wide state. It never imports `edge`."""

@@ -1,0 +1,47 @@
+"""One partition of `tbmq.msg.delayed`: the messages that are waiting in it."""
+
+from __future__ import annotations
+
+import logging
+
+from contracts import delayed_record
+from contracts.errors import RecordError
+from coordinator.delayed.timer_queue import TimerQueue
+from kafkaio import Message
+from kafkaio.batches import last_per_key
+from kafkaio.groups.role import Takeover
+from kafkaio.records import position_of, record_headers
+
+log = logging.getLogger(__name__)
+
+
+class DelayedPartition:
+    """A partition that the group has given to this gateway."""
+
+    def __init__(self, takeover: Takeover, topic: str) -> None:
+        """Load it. Raises `KafkaException`."""
+        self.number = takeover.partition
+        self.agenda = TimerQueue()
+        self.next_offset = takeover.offsets.end(topic, self.number)
+        """All records before it are in the agenda."""
+        # Batch by batch, because the waiting payloads need not fit into memory.
+        for records in takeover.reader.batches(topic, self.number, 0, self.next_offset):
+            for message in last_per_key([records]):
+                self.take(message)
+
+    def take(self, message: Message) -> None:
+        """Take a record of the partition."""
+        _, offset = position_of(message)
+        self.next_offset = max(self.next_offset, offset + 1)
+        key = message.key() or b""
+        value = message.value()
+        if value is None:
+            self.agenda.remove(key)
+            return
+        try:
+            delayed_record.decode_key(key)
+            due_ms = delayed_record.decode_due(record_headers(message))
+        except RecordError as error:
+            log.warning("delayed record %d:%d is skipped: %s", self.number, offset, error)
+            return
+        self.agenda.put(key, due_ms, offset, len(value))

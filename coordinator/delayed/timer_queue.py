@@ -1,0 +1,77 @@
+"""What is due when; pure.
+
+A message costs its key and a few numbers here, whatever its size: it is read again when it is due.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator
+
+RETRY_MS = 1_000
+"""How long postponed messages wait; pending routes are pruned that often."""
+
+
+class TimerQueue:
+    """The messages of one partition that are to come, by due time, then in the log's order."""
+
+    def __init__(self) -> None:
+        self._places: dict[bytes, tuple[int, int]] = {}  # key -> (offset, bytes)
+        self._heap: list[tuple[int, int, bytes]] = []
+        self._postponed: dict[bytes, list[tuple[int, int, bytes]]] = {}  # heap entries, by publisher
+        self._retry_at_ms = 0
+
+    def __len__(self) -> int:
+        return len(self._places)
+
+    def put(self, key: bytes, due_ms: int, offset: int, size: int) -> None:
+        """A message of so many bytes is to come; one that had the same key is replaced."""
+        self._places[key] = offset, size
+        heapq.heappush(self._heap, (due_ms, offset, key))
+
+    def remove(self, key: bytes) -> None:
+        """It comes no more: it has been published, or withdrawn."""
+        self._places.pop(key, None)
+
+    @property
+    def next_due_ms(self) -> int | None:
+        """When the next is due; None when nothing is to come."""
+        self._skip()
+        return self._heap[0][0] if self._heap else None
+
+    def take_due(self, now_ms: int, most: int, most_bytes: int) -> list[tuple[bytes, int]]:
+        """The (key, offset) of what is due, the longest overdue first: so many at most, until they fill the bytes.
+
+        They still count; `remove` those that were published, and `postpone` the others.
+        """
+        return list(self._due(now_ms, most, most_bytes))
+
+    def postpone(self, key: bytes, due_ms: int, publisher: bytes, now_ms: int) -> None:
+        """Set a message from `take_due` aside. It keeps its due time, and so its place in the order."""
+        if not self._postponed:
+            self._retry_at_ms = now_ms + RETRY_MS
+        self._postponed.setdefault(publisher, []).append((due_ms, self._places[key][0], key))
+
+    def is_blocked(self, publisher: bytes) -> bool:
+        """Whether a publisher has a postponed message, which its later ones must not overtake (I3)."""
+        return publisher in self._postponed
+
+    def retry_postponed(self, now_ms: int) -> None:
+        """Make postponed messages due again, once they have waited and all other due ones had their turn."""
+        due_ms = self.next_due_ms
+        if now_ms >= self._retry_at_ms and (due_ms is None or due_ms > now_ms):
+            for entries in self._postponed.values():
+                for entry in entries:
+                    heapq.heappush(self._heap, entry)
+            self._postponed.clear()
+
+    def _due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[tuple[bytes, int]]:
+        while most > 0 and most_bytes > 0 and (due_ms := self.next_due_ms) is not None and due_ms <= now_ms:
+            _, offset, key = heapq.heappop(self._heap)
+            most -= 1
+            most_bytes -= self._places[key][1]
+            yield key, offset
+
+    def _skip(self) -> None:
+        while self._heap and self._places.get(self._heap[0][2], (-1, 0))[0] != self._heap[0][1]:
+            heapq.heappop(self._heap)

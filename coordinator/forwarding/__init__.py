@@ -1,0 +1,1 @@
+"""Forwards `tbmq.msg.persisted` to the nodes where the clients are connected."""

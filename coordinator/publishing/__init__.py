@@ -1,0 +1,1 @@
+"""Appends messages to `tbmq.msg.all`, behind the barrier of I2."""

@@ -1,0 +1,1 @@
+"""Session ownership: who may connect, takeovers, expiry and wills."""

@@ -1,0 +1,80 @@
+"""Decides which gateways are lost, from the members of the owners' consumer group. Pure.
+
+Each gateway is a member under the client id `<node>:<boot>`. A missing member is evidence only while Kafka is healthy:
+when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from contracts.kafka_topics import DEFAULT_PREFIX
+from coordinator.sessions.ownership import Process
+from kafkaio.groups.members import GroupMembers
+
+GRACE = 1.0
+"""Seconds between Kafka dropping a gateway and its loss."""
+RECOVERY = 20.0
+"""Seconds after the last sign of Kafka trouble in which nobody is lost: three request timeouts and a join."""
+
+
+class Absences:
+    """Follows the group over time. Times are seconds on a monotonic clock."""
+
+    def __init__(self, me: Process, grace: float = GRACE) -> None:
+        self._me = me
+        self._grace = grace
+        self._since: dict[Process, float] = {}
+        self._coordinator: int | None = None
+        self._trusted_at = 0.0
+
+    @property
+    def is_anybody_absent(self) -> bool:
+        """Whether a decision is pending."""
+        return bool(self._since)
+
+    def disturbed(self, now: float) -> None:
+        """This gateway has had trouble with Kafka, so the others may have, too."""
+        self._trusted_at = now + RECOVERY
+
+    def judge(self, group: GroupMembers | None, holders: Collection[Process], now: float) -> set[Process]:
+        """The holders that are lost.
+
+        Args:
+            group: None if Kafka did not describe it.
+            holders: The gateways that held sessions before the group was described.
+            now: When it was described.
+        """
+        members = processes_of(group)
+        has_joined = self._coordinator is not None
+        if group is None or self._me not in members:
+            if group is None or has_joined:
+                self.disturbed(now)
+            self._since.clear()
+            return set()
+        if has_joined and group.coordinator != self._coordinator:
+            self.disturbed(now)
+        self._coordinator = group.coordinator
+        self._since = {one: self._since.get(one, now) for one in holders if one not in members}
+        restarted = {node for node, _ in members}
+        return {
+            process
+            for process, since in self._since.items()
+            if process[0] in restarted or now >= max(since + self._grace, self._trusted_at)
+        }
+
+
+def group_of(prefix: str) -> str:
+    """The owners' consumer group for a topic prefix."""
+    return "sluicemq-sessions" if prefix == DEFAULT_PREFIX else f"sluicemq-sessions-{prefix}"
+
+
+def member_name(process: Process) -> str:
+    """A gateway's Kafka client id in its consumer groups."""
+    return ":".join(process)
+
+
+def processes_of(group: GroupMembers | None) -> set[Process]:
+    """The gateways in a group."""
+    names = (name.partition(":") for name in (group.client_ids if group else ()))
+    return {(node, boot) for node, _, boot in names}

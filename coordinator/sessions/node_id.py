@@ -1,0 +1,48 @@
+"""Checks that no running gateway has this gateway's node id.
+
+A killed gateway stays in the owners' group until its session times out. A member that outlasts that is alive.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+from coordinator.sessions.membership import processes_of
+from coordinator.sessions.ownership import Process
+from edge.gateway.errors import DuplicateNodeError
+from kafkaio.clients import START_TIMEOUT
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.members import GroupDescriber
+
+_INTERVAL = 0.1  # seconds between queries
+_MARGIN = 2.0  # seconds that the coordinator may be late in expiring a session
+
+
+async def await_sole_use(describer: GroupDescriber, me: Process, session_timeout: float) -> None:
+    """Return once no other member of the group has this node id.
+
+    Raises:
+        DuplicateNodeError: Another gateway keeps using it.
+        KafkaNotReadyError: Kafka did not describe the group, or the group kept rebalancing.
+    """
+    node, boot = me
+    stable_since, coordinator = time.monotonic(), None
+    deadline = stable_since + START_TIMEOUT + 2 * session_timeout
+    while (now := time.monotonic()) < deadline:
+        group = await asyncio.to_thread(describer.describe)
+        if group is not None and not any(n == node and b != boot for n, b in processes_of(group)):
+            return
+        if group is None or not group.is_stable or group.coordinator != coordinator:
+            # A rebalance or a new coordinator restarts the session timers.
+            stable_since, coordinator = time.monotonic(), group.coordinator if group else None
+        elif now - stable_since > session_timeout + _MARGIN:
+            raise DuplicateNodeError(
+                f"Node id {node} is in use by a running gateway. "
+                "Stop that gateway, or give this one another id with --node or TB_SERVICE_ID."
+            )
+        await asyncio.sleep(_INTERVAL)
+    raise KafkaNotReadyError(
+        f"Cannot check that node id {node} is free: Kafka does not report a stable group of gateways. "
+        "Check that every broker is reachable from this host."
+    )

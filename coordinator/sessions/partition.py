@@ -1,0 +1,88 @@
+"""One owned partition: its state machine, restored from Kafka and fed with events.
+
+The state is the same-numbered partition of `tbmq.client.session` and of `tbmq.sys.app.removed`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from typing import cast
+
+from contracts import removal_record, session_event, session_record
+from contracts.errors import RecordError
+from contracts.kafka_topics import KafkaTopics
+from coordinator.sessions.effects import Effect, without_superseded
+from coordinator.sessions.ownership import Ownership, Process
+from kafkaio import Message
+from kafkaio.groups.role import Takeover
+from kafkaio.records import record_headers
+
+log = logging.getLogger(__name__)
+
+
+class OwnedPartition:
+    """A partition of `tbmq.client.session.event.request`, and that of `tbmq.client.session` with the same number."""
+
+    def __init__(self, takeover: Takeover, topics: KafkaTopics, ownership: Ownership) -> None:
+        """Load the state into an empty `ownership`. Raises `KafkaException`."""
+        self.number = takeover.partition
+        self.ownership = ownership
+        self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
+        """The first event that has not been applied."""
+        self.losses: dict[Process, int] = {}
+        """Lost gateways, each with the offset before which it may have written events."""
+        for message in takeover.latest(topics.sessions):
+            self._restore(message)
+        for message in takeover.latest(topics.removed_applications):
+            self._restore_removal(message)
+
+    def is_due(self, at_ms: int) -> bool:
+        """Whether `decide` has work by then, even without events."""
+        due_ms = self.ownership.next_deadline_ms
+        return bool(self.losses) or (due_ms is not None and due_ms <= at_ms)
+
+    def decide(self, events: Sequence[Message], now_ms: int) -> list[Effect]:
+        """Apply events, losses that are due, and time. Reload the partition unless the effects are committed."""
+        effects: list[Effect] = []
+        for message in events:
+            effects += self._apply(message, now_ms)
+        for process, end in list(self.losses.items()):
+            if self.next_offset >= end:
+                effects += self.ownership.lose(process, now_ms)
+                if process not in self.ownership.processes:  # else there is more, for further rounds
+                    del self.losses[process]
+        return without_superseded(effects + self.ownership.expire(now_ms))
+
+    def _apply(self, message: Message, now_ms: int) -> list[Effect]:
+        offset = cast(int, message.offset())
+        if offset < self.next_offset:
+            return []
+        self.next_offset = offset + 1
+        try:
+            client_id, part = session_record.decode_key(message.key())
+            if part is not None:
+                raise RecordError("an event's key is not a client id")
+            event = session_event.decode_event(message.value(), record_headers(message))
+        except RecordError as error:
+            log.warning("session event %d:%d is skipped: %s", self.number, offset, error)
+            return []
+        return self.ownership.apply(client_id, event, now_ms)
+
+    def _restore(self, message: Message) -> None:
+        key, value = message.key(), message.value()
+        try:
+            client_id, part = session_record.decode_key(key)
+            record = None if value is None else session_record.decode(key, value, record_headers(message))
+        except RecordError as error:
+            log.warning("session record %d:%s is skipped: %s", self.number, message.offset(), error)
+            return
+        self.ownership.restore(client_id, part, record)
+
+    def _restore_removal(self, message: Message) -> None:
+        try:
+            client_id, due_at_ms = removal_record.decode(message.key(), message.value())
+        except RecordError as error:
+            log.warning("removal %d:%s is skipped: %s", self.number, message.offset(), error)
+            return
+        self.ownership.removals.put(client_id, due_at_ms)

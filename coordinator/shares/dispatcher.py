@@ -1,0 +1,199 @@
+"""The share dispatcher: chooses members for the partitions of `tbmq.msg.shared` that are assigned to this gateway.
+
+A batch brings the view of members up to date (I2), decides, and commits all partitions in one transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
+
+from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from coordinator.shares.backlogs import Backlogs
+from coordinator.shares.commits import Commits, Decided, MembersChangedError
+from coordinator.shares.dispatch import (
+    Deliver,
+    Park,
+    SharedMessage,
+    Write,
+    is_abandoned,
+    portions_of,
+    receiver,
+)
+from coordinator.shares.partition import DispatchedPartition
+from coordinator.shares.strategies import Strategies
+from coordinator.subscriptions.view import SubscriptionView
+from kafkaio import Kafka
+from kafkaio.destinations import Destinations
+from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.groups.worker import GroupWorker
+from stores.errors import StoreUnavailableError
+from telemetry.counters import Counters
+
+_IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
+_SOON = 0.05  # the same while messages are parked, whose members may come back
+
+_Batch = GroupBatch[DispatchedPartition]
+
+
+@dataclass(frozen=True)
+class DispatcherSetting:
+    """Where a dispatcher finds what it works with."""
+
+    kafka: Kafka
+    topics: KafkaTopics
+    name: str
+    """Under which it is a member of the group."""
+    session_timeout_ms: int
+    backlogs: Backlogs | None
+    """Reads what is parked; None where nothing can be, as no session lasts."""
+    nodes: Callable[[], Collection[str] | None]
+    """The gateways that live; None while nobody knows."""
+    look_soon: Callable[[], None]
+    """Asks to look who they are, since members are at others."""
+    counters: Counters
+    strategies: Strategies
+    """By which members are chosen; the same on all gateways, as any of them may have a group."""
+    destinations: Destinations
+
+
+def dispatchers_group(prefix: str) -> str:
+    """The name of the dispatchers' consumer group, one for each cluster that a Kafka serves."""
+    return "sluicemq-shares" if prefix == DEFAULT_PREFIX else f"sluicemq-shares-{prefix}"
+
+
+class Dispatcher(Role[DispatchedPartition]):
+    """One for each gateway."""
+
+    def __init__(
+        self, setting: DispatcherSetting, view: Callable[[Callable[[], bool]], SubscriptionView]
+    ) -> None:
+        """Args: `view` makes the view of members, given a function that says whether to stop."""
+        self._setting, topics = setting, setting.topics
+        spec = GroupSpec(
+            name="Share dispatcher",
+            kafka=setting.kafka,
+            group=dispatchers_group(topics.prefix),
+            topic=topics.shares,
+            client_id=setting.name,
+            session_timeout_ms=setting.session_timeout_ms,
+            transactional_id=lambda number: f"{topics.shares}-{number}",
+            retriable=(StoreUnavailableError,),
+        )
+        self.worker = GroupWorker(spec, self)
+        self._view = view(self.worker.stopping.is_set)
+        self._commits = Commits(topics, self._view, setting.destinations)
+
+    def start(self) -> None:
+        """Join the group."""
+        self.worker.start()
+
+    def stop(self) -> None:
+        """Leave the group. Blocks."""
+        self.worker.stopping.set()
+        backlogs = self._setting.backlogs
+        if backlogs is not None:
+            backlogs.cancel()
+        self.worker.stop()
+        self._view.close()
+        if backlogs is not None:
+            backlogs.close()
+
+    def load(self, takeover: Takeover) -> DispatchedPartition:
+        """See `Role`."""
+        state = takeover.latest(self._setting.topics.share_states)
+        partition = DispatchedPartition(takeover.partition, self._setting.strategies, state)
+        partition.dispatch.state.next_offset = takeover.resume_offset(partition.next_offset, may_replay=True)
+        return partition
+
+    def idle_seconds(self, states: Collection[DispatchedPartition]) -> float:
+        """See `Role`."""
+        return _SOON if any(one.dispatch.parked for one in states) else _IDLE
+
+    def process(self, batch: _Batch) -> None:
+        """See `Role`."""
+        partitions = batch.states.values()
+        self._find_due(partitions)
+        if not batch.records and not any(one.due for one in partitions):
+            return
+        self._view.catch_up()
+        self._find_due(partitions)
+        for partition in partitions:
+            if partition.due:
+                batch.changed.add(partition.number)
+                self._give_all(partition, batch)
+        for number, records in batch.records.items():
+            for record in records:
+                batch.states[number].take(record)
+        if batch.records:
+            self._plan_all([batch.states[number] for number in sorted(batch.records)], batch)
+
+    def _find_due(self, partitions: Iterable[DispatchedPartition]) -> None:
+        changed = self._view.groups.take_changed()
+        for partition in partitions:
+            partition.due |= changed & partition.dispatch.parked
+
+    def _plan_all(self, busy: Sequence[DispatchedPartition], batch: _Batch) -> None:
+        while True:
+            nodes = self._reachable({message.group for one in busy for message in one.dispatch.pending})
+            planned = [(one, one.dispatch.plan(self._view.groups.members, nodes)) for one in busy]
+            try:
+                dropped = self._commits.commit(batch, planned)
+            except MembersChangedError:
+                for one in busy:
+                    one.dispatch.undo()
+                continue
+            self._count(planned, dropped)
+            for one, writes in planned:
+                one.dispatch.planned()
+                # What was parked behind older ones, though somebody is there, is given out next.
+                one.due |= {write.message.group for write in writes if isinstance(write, Park)}
+            return
+
+    def _reachable(self, groups: Iterable[str]) -> Collection[str]:
+        """The gateways with online members of these groups that are alive and can be written to."""
+        nodes = {one.node for group in groups for one in self._view.groups.members(group) if one.is_online}
+        if (living := self._setting.nodes()) is not None and not nodes.issubset(living):
+            self._setting.look_soon()  # one of them may have just joined
+            nodes.intersection_update(living)
+        return nodes - self._commits.unreachable(nodes)
+
+    def _count(self, planned: Decided, dropped: int) -> None:
+        counters = self._setting.counters
+        writes = [write for _, some in planned for write in some]
+        counters.shared_deliveries += sum(isinstance(write, Deliver) for write in writes) - dropped
+        counters.shared_parked += sum(isinstance(write, Park) for write in writes)
+        counters.shared_dropped += dropped + sum(one.dispatch.take_dropped() for one, _ in planned)
+
+    def _give_all(self, partition: DispatchedPartition, batch: _Batch) -> None:
+        """Give out what groups have parked whose members have come back, before anything newer is decided."""
+        backlogs = self._setting.backlogs
+        if backlogs is None:
+            return
+        for name in sorted(partition.due & partition.dispatch.parked):
+            members = self._view.groups.members(name)
+            if is_abandoned(members):
+                self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
+            elif receiver(members, self._setting.nodes()) is not None:
+                self._give(partition, name, backlogs, batch)
+        partition.due.clear()
+
+    def _give(self, partition: DispatchedPartition, name: str, backlogs: Backlogs, batch: _Batch) -> None:
+        dispatch = partition.dispatch
+        parked = [(m.offset, SharedMessage(name, 2, m.value, m.headers)) for m in backlogs.read(name)]
+        portions = portions_of(parked)
+        for number, portion in enumerate(portions, 1):
+            while True:
+                to = receiver(self._view.groups.members(name), self._reachable([name]))
+                if to is None:
+                    return  # gone again; the rest stays
+                try:
+                    writes = dispatch.give(name, portion, to, number == len(portions))
+                    self._commit_given(partition, writes, batch)
+                    break
+                except MembersChangedError:
+                    dispatch.undo()
+
+    def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
+        self._setting.counters.shared_dropped += self._commits.commit(batch, [(partition, writes)])
+        partition.dispatch.given()

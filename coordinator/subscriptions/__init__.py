@@ -1,0 +1,1 @@
+"""Views of the subscription log: pending routes, share groups and exclusive claims."""

@@ -1,0 +1,159 @@
+"""Fresh routes: those that the router's table may not hold yet, so publishes must carry them in-band (I2).
+
+Pure data, no I/O. Positions are offsets in `tbmq.client.subscriptions`, versions are as probes' answers give them. A
+route to a gateway stays when the subscription that made it ends, for others there may need it: it costs a record, which
+the gateway drops, and no filter has more of them than there are gateways. A route to one client ends with it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Collection, Iterator
+
+from contracts.kafka_topics import application_suffix
+from contracts.publish_record import RouteHit, join_route_rows, route_rows
+from contracts.record_sizes import MIN_ROUTES_ROOM
+from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
+from contracts.topics import Shape, candidate_keys, shape_of
+
+_CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
+SMALL_HEADER_BYTES = 4_096  # only these are cached, or the cache could take gigabytes
+_ROW_BYTES = len(route_rows("", "", [""]))
+
+Target = tuple[str, str]
+"""(kind, node id or client id), as in contracts.route_table."""
+
+
+class RoutesTooLargeError(Exception):
+    """The matching routes take more than `room` bytes; the message must wait until some are pruned."""
+
+    def __init__(self, room: int) -> None:
+        super().__init__(f"the pending routes take more than {room} bytes")
+        self.room = room
+
+
+class PendingRoutes:
+    """Routes by filter, indexed by shape like the router's own table; matched against every publish."""
+
+    def __init__(self) -> None:
+        # filter -> kind -> node or client -> offset of the newest record
+        self._targets: dict[str, dict[str, dict[str, int]]] = {}
+        self._rows: dict[str, dict[str, bytes]] = {}  # the same, encoded on demand
+        self._shapes: Counter[Shape] = Counter()
+        # partition -> (offset, filter, target), ascending
+        self._by_age: dict[int, deque[tuple[int, str, Target]]] = {}
+        self._headers: dict[tuple[str, bool], tuple[str, bytes] | None] = {}
+
+    def __len__(self) -> int:
+        return sum(len(nodes) for kinds in self._targets.values() for nodes in kinds.values())
+
+    @property
+    def partitions(self) -> list[int]:
+        """Partitions that routes are kept for."""
+        return [partition for partition, rows in self._by_age.items() if rows]
+
+    def add(self, partition: int, offset: int, filter: str, node: str, kind: str = NODE) -> None:
+        """Keep a route read at this position; within a partition offsets do not descend.
+
+        Args:
+            partition: Of `tbmq.client.subscriptions`.
+            offset: There. A subscription that makes two routes adds both at its offset.
+            filter: Without share prefix.
+            node: The target: a node id, or a client id.
+            kind: As in contracts.route_table.
+        """
+        self._invalidate(filter)
+        targets = self._targets.get(filter)
+        if targets is None:
+            targets = self._targets[filter] = {}
+            if shape := shape_of(filter):
+                self._shapes[shape] += 1
+        targets.setdefault(kind, {})[node] = offset
+        self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
+
+    def end(self, client_id: str, filter: str) -> None:
+        """Forget the routes to this client alone: its subscription to this filter has ended, or is made anew."""
+        if targets := self._targets.get(filter):
+            for kind, node in ((DEVICE, client_id), (APP, application_suffix(client_id))):
+                if node in targets.get(kind, ()):
+                    self._drop(filter, kind, node)
+
+    def prune(self, partition: int, version: int) -> None:
+        """Forget what the router's table holds: the partition's routes before this offset."""
+        rows = self._by_age.get(partition, ())
+        while rows and rows[0][0] < version:
+            offset, filter, (kind, node) = rows.popleft()
+            # Else it has ended, or a newer record of the same route stands further back.
+            if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:
+                self._drop(filter, kind, node)
+
+    def header(self, topic: str, qos: int, room: int = MIN_ROUTES_ROOM) -> tuple[str, bytes] | None:
+        """The `routes` header of a message; None if no route matches.
+
+        Raises:
+            RoutesTooLargeError: It would exceed `room` bytes, which is at least `SMALL_HEADER_BYTES`.
+        """
+        if not self._targets:
+            return None
+        asked = topic, qos > 0
+        if asked in self._headers:
+            return self._headers[asked]
+        parts = self._encode(topic, qos, room)
+        if parts is None:
+            raise RoutesTooLargeError(room)
+        header = join_route_rows(parts) if parts else None
+        if header is None or len(header[1]) <= SMALL_HEADER_BYTES:
+            if len(self._headers) >= _CACHED_TOPICS:
+                self._headers.clear()
+            self._headers[asked] = header
+        return header
+
+    def fits(self, topic: str, qos: int, room: int) -> bool:
+        """Whether `header` would succeed."""
+        return self._encode(topic, qos, room) is not None
+
+    def match(self, topic: str, qos: int) -> list[RouteHit]:
+        """The routes that a message takes at its QoS."""
+        return [
+            RouteHit(filter, node, kind)
+            for filter, kind, nodes in self._matching(topic, qos)
+            for node in nodes
+        ]
+
+    def _matching(self, topic: str, qos: int) -> Iterator[tuple[str, str, Collection[str]]]:
+        for filter in candidate_keys(topic, self._shapes):
+            kinds = self._targets.get(filter, {})
+            for kind, targets in kinds.items():
+                nodes = sorted(targets.keys() - kinds.get(NODE, ())) if kind == NODE0 else targets
+                if nodes and takes(kind, qos):
+                    yield filter, kind, nodes
+
+    def _encode(self, topic: str, qos: int, room: int) -> list[bytes] | None:
+        parts = []
+        for filter, kind, nodes in self._matching(topic, qos):
+            if len(nodes) * (len(filter) + _ROW_BYTES) > room:
+                return None  # without encoding, so that the work is bounded for any number of subscribers
+            rows = self._rows.setdefault(filter, {})
+            if kind not in rows:
+                rows[kind] = route_rows(filter, kind, nodes)
+            parts.append(rows[kind])
+            room -= len(rows[kind]) + 1
+        return parts if room > 0 else None
+
+    def _invalidate(self, filter: str) -> None:
+        self._headers.clear()
+        self._rows.pop(filter, None)
+
+    def _drop(self, filter: str, kind: str, node: str) -> None:
+        self._invalidate(filter)
+        targets = self._targets[filter]
+        del targets[kind][node]
+        if not targets[kind]:
+            del targets[kind]
+        if targets:
+            return
+        del self._targets[filter]
+        if shape := shape_of(filter):
+            self._shapes[shape] -= 1
+            if not self._shapes[shape]:
+                del self._shapes[shape]

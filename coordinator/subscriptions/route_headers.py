@@ -1,0 +1,92 @@
+"""The `routes` headers of what a thread publishes (wills, delayed messages), behind the barrier of I2."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
+
+from contracts import retained_record
+from contracts.record_sizes import room_for_routes
+from coordinator.subscriptions.pending_routes import SMALL_HEADER_BYTES, PendingRoutes, RoutesTooLargeError
+from coordinator.subscriptions.view import SubscriptionView
+from kafkaio.errors import KafkaNotReadyError
+
+_STEP = 10.0  # seconds for the event loop to answer
+_BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next
+
+Header = tuple[str, bytes]
+
+_Answer = tuple[list[Header | RoutesTooLargeError | None], Header]
+
+
+class RouteHeaders:
+    """Asks the event loop, which owns the fresh routes."""
+
+    def __init__(
+        self, view: SubscriptionView, fresh: PendingRoutes, read_header: Callable[[], Header] | None = None
+    ) -> None:
+        """Prepare to ask.
+
+        Args:
+            view: Brings the gateway's view of the subscription log up to date.
+            fresh: The fresh routes.
+            read_header: Tells how far that log has been read, as a header of retained records.
+        """
+        self._view = view
+        self._fresh = fresh
+        self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))
+        self.subscriptions_read = retained_record.subscriptions_header({})
+        """The same as of the last answer."""
+        self._loop = asyncio.get_running_loop()
+
+    def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | RoutesTooLargeError | None]:
+        """The `routes` header of each (topic, QoS, record size), with all subscriptions acknowledged before the call.
+
+        An error stands for a message that has to wait.
+
+        Raises:
+            KafkaException: Kafka does not answer.
+            KafkaNotReadyError: The gateway's view of the log is not to be had.
+        """
+        if not messages:
+            return []
+        self._view.catch_up()
+        answer: Future[_Answer] = Future()
+        self._loop.call_soon_threadsafe(
+            _answer, answer, lambda: (list(self._headers(messages)), self._read_header())
+        )
+        try:
+            headers, self.subscriptions_read = answer.result(_STEP)
+        except TimeoutError:
+            raise KafkaNotReadyError("the event loop does not answer") from None
+        return headers
+
+    def close(self) -> None:
+        """Let go of Kafka, when the thread has ended."""
+        self._view.close()
+
+    def _headers(
+        self, messages: Sequence[tuple[str, int, int]]
+    ) -> Iterator[Header | RoutesTooLargeError | None]:
+        left = _BATCH_BYTES
+        for topic, qos, size in messages:
+            try:
+                header = self._fresh.header(
+                    topic, qos, min(room_for_routes(size), max(left, SMALL_HEADER_BYTES))
+                )
+            except RoutesTooLargeError as error:
+                yield error
+            else:
+                left -= len(header[1]) if header else 0
+                yield header
+
+
+def _answer(
+    future: Future[_Answer],
+    ask: Callable[[], _Answer],
+) -> None:
+    try:
+        future.set_result(ask())
+    except Exception as error:  # the thread that waits has to hear of it
+        future.set_exception(error)

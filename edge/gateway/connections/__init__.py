@@ -1,0 +1,1 @@
+"""The state of one client connection, shared by the other packages."""

@@ -1,0 +1,589 @@
+"""One client's connection: a thin asyncio shell around the sans-I/O core.
+
+It moves bytes and events between the transport (TCP, or TLS or WebSocket over it), the core and the gateway's parts,
+keeps the core's deadline, and applies back-pressure both ways. It knows no Kafka and decides nothing about MQTT.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Protocol, cast
+
+from contracts.headers import Headers
+from edge.gateway.listeners.peer_chain import peer_chain
+from edge.mqtt.events import (
+    AuthReceived,
+    ConnectionEnded,
+    ConnectReceived,
+    DeliveryCompleted,
+    DeliveryDropped,
+    DeliveryReceived,
+    DisconnectReceived,
+    OversizeReceived,
+    PublishDropped,
+    PublishReceived,
+    ReleaseReceived,
+    SubscribeReceived,
+    UnsubscribeReceived,
+)
+from edge.mqtt.limits import ServerLimits
+from edge.mqtt.ordered_server import OrderedServerConnection
+from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.states import State
+
+if TYPE_CHECKING:
+    from edge.gateway.connections.session_handle import SessionHandle
+    from edge.gateway.limits.outflow import Outflow
+    from edge.gateway.limits.rate import Rate
+    from edge.gateway.monitoring.tracing.tracer import Tracer
+    from edge.gateway.publish.ingress import Held
+    from edge.mqtt.packets import Publish
+    from identity.rules import Permissions
+
+
+log = logging.getLogger(__name__)
+
+_DRAIN_TIMEOUT = 30.0  # seconds that a closed connection's backlog waits for Kafka; as long as a CONNECT does
+_STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 publishes are dropped
+_DECODED_AT_ONCE = 16 << 10  # bytes of filters before other clients run; `flush` schedules the rest (I10)
+_HEARD_WHILE_SLOW = 65_536
+"""Bytes that a client may send while its socket takes no more: what it asks, whose answers have to wait."""
+_FAREWELL = (
+    5.0  # seconds for a client to take what waits for it when its connection is closed, and to close it too
+)
+
+
+class Handler(Protocol):
+    """What a connection needs of its gateway."""
+
+    def about_to_read(self) -> None:
+        """Bytes of a client are about to be looked at."""
+
+    def opened(self) -> None:
+        """A client opened a TCP connection."""
+
+    def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
+        """It wants in: accept or refuse."""
+
+    def accepted(self, connection: Connection) -> None:
+        """It was let in, and nothing is read yet that it sent behind its CONNECT."""
+
+    def auth_received(self, connection: Connection, event: AuthReceived) -> None:
+        """It goes on with enhanced authentication, or begins it anew."""
+
+    def publish_received(self, connection: Connection, packet: Publish) -> None:
+        """It published: confirm when Kafka has it."""
+
+    def publish_dropped(self) -> None:
+        """A QoS 0 publish was dropped because Kafka is stalled."""
+
+    def may_drain(self, connection: Connection) -> bool:
+        """Whether there is memory to keep its backlog, now that its input has ended."""
+
+    def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
+        """It subscribes: confirm when Kafka has it."""
+
+    def unsubscribe_received(self, connection: Connection, event: UnsubscribeReceived) -> None:
+        """It unsubscribes: confirm when Kafka has it."""
+
+    def delivery_completed(self, connection: Connection, event: DeliveryCompleted) -> None:
+        """A QoS 1 or 2 delivery to it is over."""
+
+    def delivery_received(self, connection: Connection, event: DeliveryReceived) -> None:
+        """It has a QoS 2 message of a kept session: note it, then release."""
+
+    def release_received(self, connection: Connection, event: ReleaseReceived) -> None:
+        """It frees a packet id of a kept session: note it, then confirm."""
+
+    def ended(self, connection: Connection, event: ConnectionEnded) -> None:
+        """It is over, for whatever reason; the last call."""
+
+
+class Outbox:
+    """Connections with bytes to send; each is flushed once, at the end of the event loop's present turn."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._dirty: list[Connection] = []
+
+    def add(self, connection: Connection) -> None:
+        """Have a connection flushed; it takes care to add itself only once."""
+        if not self._dirty:
+            self._loop.call_soon(self._flush)
+        self._dirty.append(connection)
+
+    def _flush(self) -> None:
+        dirty, self._dirty = self._dirty, []
+        for connection in dirty:
+            connection.flush()
+
+
+class Connection(asyncio.Protocol):
+    """The shell; `core` is the protocol's state."""
+
+    __slots__ = (
+        "_dirty",
+        "_drain_timer",
+        "_handler",
+        "_has_eof",
+        "_has_left",
+        "_heard_while_slow",
+        "_is_full",
+        "_is_held_back",
+        "_lingers",
+        "_loop",
+        "_outbox",
+        "_stall_timer",
+        "_timer",
+        "_transport",
+        "_undecoded_bytes",
+        "authentication_data",
+        "client_id",
+        "client_type",
+        "core",
+        "headers",
+        "held_bytes",
+        "incoming",
+        "is_given_up",
+        "is_kept",
+        "is_paused",
+        "is_slow",
+        "is_will_left",
+        "keep_alive",
+        "left",
+        "max_unsent_bytes",
+        "origin",
+        "outflow",
+        "permissions",
+        "handle",
+        "settled",
+        "tracer",
+        "unconfirmed",
+        "user_name",
+        "wants_more",
+        "will",
+    )  # fmt: skip
+
+    def __init__(self, handler: Handler, limits: ServerLimits, outbox: Outbox, max_unsent_bytes: int) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.core = OrderedServerConnection(limits, self._loop.time())
+        self.client_id = ""
+        self.headers: Headers = []
+        """The headers that all its publish records begin with."""
+        self.held_bytes = 0
+        """Bytes of its publishes that wait for Kafka."""
+        self.unconfirmed: deque[Held] = deque()
+        """Its QoS 1 and 2 publishes that wait for their acknowledgement, in order."""
+        self.is_paused = False
+        """Whether reading from its socket is held back."""
+        self.is_slow = False
+        """Whether its socket takes no more for now, and `max_unsent_bytes` wait for it."""
+        self.max_unsent_bytes = max_unsent_bytes
+        self.will: Publish | None = None
+        self.user_name: str | None = None
+        """As in its CONNECT."""
+        self.keep_alive = 0
+        """The same, in seconds."""
+        self.client_type: str | None = None
+        """DEVICE or APPLICATION, as it has proven; None where nobody asked for proof."""
+        self.permissions: Permissions | None = None
+        """What it may publish and subscribe to; None: everything."""
+        self.incoming: tuple[Rate, ...] = ()
+        """What its publishes are held to."""
+        self.outflow: Outflow | None = None
+        """What its deliveries are held to; None: nothing."""
+        self.authentication_data: bytes | None = None
+        """For its CONNACK, once it has proven by enhanced authentication who it is."""
+        self.handle: SessionHandle | None = None
+        """Its place among the cluster's sessions, from its CONNECT on."""
+        self.is_kept = False
+        """Whether its session outlives it, so that messages of QoS 1 and 2 come to it by the persisted log."""
+        self.is_given_up = False
+        """Whether its session may be elsewhere: what it sent at QoS 1 and 2 and Kafka has not, must not get there, nor
+        its will."""
+        self.is_will_left = False
+        """Whether its will is wanted, and left to its session's owner."""
+        self.settled: Callable[[], None] | None = None
+        """Called when none of its publishes waits for Kafka any more."""
+        self.wants_more: Callable[[], None] | None = None
+        """Called when the window or the socket may take more again; there while something waits for that."""
+        self.origin: tuple[str, int] | None = None
+        """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
+        self.tracer: Tracer | None = None
+        """There while a trace is on."""
+        self.left: Callable[[Connection], None] | None = None
+        """Called when its socket is gone, for who counts sockets."""
+        self._handler = handler
+        self._outbox = outbox
+        self._transport: asyncio.Transport | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._dirty = False
+        self._heard_while_slow = 0
+        self._is_held_back = False
+        self._has_left = False
+        self._lingers = False
+        self._has_eof = False
+        self._is_full = False
+        self._undecoded_bytes = 0
+        self._stall_timer: asyncio.TimerHandle | None = None
+        self._drain_timer: asyncio.TimerHandle | None = None
+
+    # asyncio's side
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """The client has connected."""
+        self._transport = cast(asyncio.Transport, transport)
+        self._transport.set_write_buffer_limits(high=self.max_unsent_bytes)
+        self._handler.opened()
+        self._watch_deadline()
+
+    def data_received(self, data: bytes) -> None:
+        """Bytes came."""
+        if self._lingers:
+            return
+        self._handler.about_to_read()
+        self.core.receive_data(data, self._loop.time())
+        self._advance()
+        if self.is_slow:
+            self._heard_while_slow += len(data)
+            if self._heard_while_slow > _HEARD_WHILE_SLOW:  # it asks on and on, and takes no answers (I10)
+                self._is_held_back = True
+                self._read_as_allowed()
+
+    def eof_received(self) -> bool:
+        """The client sends no more. Returns whether to keep the socket half open for answers to its backlog."""
+        self._has_left = self._has_eof = True
+        self.core.receive_eof(self._loop.time())
+        self._advance()
+        return self.core.is_draining and self._transport is not None and self._transport.can_write_eof()
+
+    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
+        """The socket is gone. Packets that were read from it still take effect."""
+        self.core.receive_eof(self._loop.time())
+        self._transport = None
+        self._advance()
+        if self._timer:
+            self._timer.cancel()
+        if self.left is not None:
+            self.left(self)
+
+    def pause_writing(self) -> None:
+        """More than `max_unsent_bytes` wait for the socket."""
+        self.is_slow = True
+        self._heard_while_slow = 0
+
+    def resume_writing(self) -> None:
+        """The socket takes again."""
+        self.is_slow = False
+        if self._is_held_back:
+            self._is_held_back = False
+            self._read_as_allowed()
+        if self.wants_more is not None:
+            self.wants_more()
+
+    # a WebSocket's side
+
+    def undecoded_changed(self, size: int) -> None:
+        """The transport buffers `size` bytes of an incomplete frame; limit that until the client is accepted."""
+        self._undecoded_bytes = size
+        if self.core.state is State.AWAITING_ACCEPT:
+            self._limit_backlog()
+        elif (
+            self.core.state not in (State.CONNECTED, State.CLOSED)
+            and size > self.core.limits.maximum_held_bytes
+        ):
+            self.log_oversize(size)
+            self.disconnect(ReasonCode.PACKET_TOO_LARGE)
+
+    def log_oversize(self, size: int) -> None:
+        """Log that a packet or WebSocket message of at least `size` bytes ends the connection."""
+        limits = self.core.limits
+        if size > limits.maximum_packet_size:
+            limit = (
+                f"{limits.maximum_packet_size}. Raise NETTY_MAX_PAYLOAD_SIZE (max_packet_size) to accept it"
+            )
+        else:
+            limit = (
+                f"{limits.maximum_held_bytes} before authentication. NETTY_MAX_PAYLOAD_SIZE applies after it"
+            )
+        log.warning(
+            "Disconnecting client %s at %s: a packet of %d bytes exceeds the limit of %s",
+            repr(self.client_id[:200]) if self.client_id else "(no CONNECT yet)",
+            self.peer,
+            size,
+            limit,
+            extra={"client": self.client_id},
+        )
+
+    # the gateway's side
+
+    def changed(self) -> None:
+        """The core was given a command: send what came of it, at the end of this turn of the loop."""
+        if not self._dirty:
+            self._dirty = True
+            self._outbox.add(self)
+
+    def react(self) -> None:
+        """The core was given something that may have made events: pass them on, and send what came of it."""
+        core, handler = self.core, self._handler
+        while events := core.events_received():  # what handles an event may make further ones
+            for event in events:
+                if type(event) is PublishReceived:
+                    handler.publish_received(self, event.packet)
+                else:
+                    _HANDLERS[type(event)](self, event)
+        self.changed()
+
+    def _advance(self) -> None:
+        """Handle events, then the part of the backlog that is ready.
+
+        Not part of `react`, which handlers re-enter while earlier events are still unhandled.
+        """
+        self.react()
+        core = self.core
+        if self._is_full or core.has_pending_input:
+            decoded = 0
+            while decoded < _DECODED_AT_ONCE and core.can_resume(publishes_durable=not self.held_bytes):
+                self._cancel_stall_timer()
+                decoded += core.resume()
+                self.react()
+            if core.has_backlog and self.held_bytes:
+                self.settled = self._publishes_settled
+            self._limit_backlog()
+
+    def _publishes_settled(self) -> None:
+        self.settled = None
+        self.changed()
+
+    def _limit_backlog(self) -> None:
+        """Bound the backlog: by pausing an open connection, and by a budget and a timeout for a closed one."""
+        core = self.core
+        undecoded = self._undecoded_bytes if core.state is State.AWAITING_ACCEPT else 0
+        is_full = core.backlog_bytes + undecoded > core.limits.maximum_held_bytes
+        if is_full != self._is_full:
+            self._is_full = is_full
+            self._read_as_allowed()
+        if not core.is_draining:
+            if is_full and self._stall_timer is None and core.state is State.CONNECTED:
+                self._stall_timer = self._loop.call_later(_STALL_TIMEOUT, self._shed)
+        elif self._drain_timer is None:
+            timeout = _DRAIN_TIMEOUT if self._handler.may_drain(self) else 0
+            self._drain_timer = self._loop.call_later(timeout, self._abandon)
+
+    def _cancel_stall_timer(self) -> None:
+        if self._stall_timer is not None:
+            self._stall_timer.cancel()
+            self._stall_timer = None
+
+    def _shed(self) -> None:
+        self._stall_timer = None
+        self.core.shed()
+        self._advance()
+
+    def _abandon(self) -> None:
+        if size := self.core.backlog_bytes:
+            log.warning(
+                "Discarding %d unacknowledged bytes of closed client %r: Kafka or authentication is too slow",
+                size,
+                self.client_id[:200],
+                extra={"client": self.client_id},
+            )
+        self.disconnect(ReasonCode.SERVER_BUSY)
+
+    def flush(self) -> None:
+        """Send the core's output, and schedule packets that were waiting for it."""
+        self._dirty = False
+        core, transport = self.core, self._transport
+        if core.has_backlog and core.can_resume(publishes_durable=not self.held_bytes):
+            self._loop.call_soon(self._advance)
+        if transport is None or transport.is_closing():
+            if core.is_draining:
+                core.data_to_send()  # Deliveries must not accumulate for a client that is gone.
+            return
+        if frames := core.data_to_send():
+            transport.write(frames[0] if len(frames) == 1 else b"".join(frames))
+        if core.close_wanted and not self._lingers and not transport.is_closing():
+            self._close(transport)  # once: asyncio's TLS does not stand a second time
+
+    def _close(self, transport: asyncio.Transport) -> None:
+        """Close the socket, after what is buffered has gone out, in such a way that the client can read all of it.
+
+        TCP resets a connection that is closed with something unread, and the client may lose a DISCONNECT by that. So
+        it is told that no more comes, and until it closes what it still sends is thrown away.
+        """
+        if self._has_left or self._is_held_back or not transport.can_write_eof():
+            transport.close()
+            if transport.get_write_buffer_size():
+                self._loop.call_later(_FAREWELL, transport.abort)
+            return
+        self.resume_reading()
+        self._lingers = True
+        try:
+            transport.write_eof()
+        except OSError:  # the client has reset the connection
+            transport.abort()
+            return
+        if self._timer:
+            self._timer.cancel()
+        self._timer = self._loop.call_later(_FAREWELL, transport.abort)
+
+    def disconnect(self, reason: ReasonCode) -> None:
+        """End the connection from our side."""
+        self.core.disconnect(reason)
+        self.react()
+
+    def disconnect_after_backlog(self, reason: ReasonCode) -> None:
+        """End the connection once the packets received so far have taken effect."""
+        self.core.disconnect_after_backlog(reason)
+        self._advance()
+
+    def accepted(self) -> None:
+        """The core has let the client in: what it sent meanwhile is read, and its keep alive runs."""
+        self._handler.accepted(self)
+        self._advance()
+        self._watch_deadline()
+
+    def refuse(self, reason: ReasonCode) -> None:
+        """Turn away a client that waits to be let in."""
+        self.core.refuse(reason)
+        self.react()
+
+    def disconnect_soon(self, reason: ReasonCode) -> None:
+        """The same, but not before this turn of the loop is over; for callers who are going through connections."""
+        self._loop.call_soon(self.disconnect, reason)
+
+    def pause_reading(self) -> None:
+        """Read no more from the client until `resume_reading`; its keep alive does not run meanwhile."""
+        if not self.is_paused and self._transport and not self._transport.is_closing():
+            self.is_paused = True
+            self._read_as_allowed()
+
+    def resume_reading(self) -> None:
+        """Read again."""
+        if self.is_paused and self._transport and not self._transport.is_closing():
+            self.is_paused = False
+            self._read_as_allowed()
+
+    def _read_as_allowed(self) -> None:
+        transport = self._transport
+        if transport is None or transport.is_closing() or self._has_eof:
+            return
+        is_wanted = not (self.is_paused or self._is_full or self._is_held_back)
+        if is_wanted and not transport.is_reading():
+            transport.resume_reading()
+        elif not is_wanted and transport.is_reading():
+            transport.pause_reading()
+
+    @property
+    def peer(self) -> str:
+        """The client's address, for logs."""
+        return str(self._address or "(gone)")
+
+    @property
+    def host(self) -> str:
+        """The host that the client comes from; empty when that is not to be had."""
+        name = self._address
+        return str(name[0]) if isinstance(name, tuple) else ""
+
+    @property
+    def certificates(self) -> tuple[bytes, ...]:
+        """The certificates that it has shown, verified, in DER, its own first; none without TLS, or when it is gone."""
+        return peer_chain(self._transport.get_extra_info("ssl_object")) if self._transport else ()
+
+    @property
+    def _address(self) -> object:
+        if self._transport is None or self.origin is not None:
+            return self.origin
+        return self._transport.get_extra_info("peername")
+
+    def _watch_deadline(self) -> None:
+        """Have a timer that fires at the core's deadline or before; data that comes in only moves the deadline."""
+        deadline = self.core.deadline()
+        if deadline is None or self._transport is None:
+            return
+        if self._timer is not None:
+            if self._timer.when() <= deadline:
+                return
+            self._timer.cancel()
+        self._timer = self._loop.call_at(deadline, self._look_at_deadline)
+
+    def _look_at_deadline(self) -> None:
+        self._timer = None
+        now, deadline = self._loop.time(), self.core.deadline()
+        if deadline is None or now < deadline or self._transport is None:
+            self._watch_deadline()
+        elif self.is_paused or self._is_full or self._is_held_back:  # a PINGREQ may be unread
+            self._timer = self._loop.call_at(now + 1.0, self._look_at_deadline)
+        else:
+            self.core.handle_timeout(now)
+            self._advance()
+
+    def _connect_received(self, event: ConnectReceived) -> None:
+        # The socket may close before the CONNACK.
+        self.origin = cast("tuple[str, int] | None", self._address)
+        self._handler.connect_received(self, event)
+        self._watch_deadline()
+
+    def _auth_received(self, event: AuthReceived) -> None:
+        self._handler.auth_received(self, event)
+
+    def _subscribe_received(self, event: SubscribeReceived) -> None:
+        self._handler.subscribe_received(self, event)
+
+    def _unsubscribe_received(self, event: UnsubscribeReceived) -> None:
+        self._handler.unsubscribe_received(self, event)
+
+    def _disconnect_received(self, event: DisconnectReceived) -> None:
+        self._has_left = True
+        expiry = event.properties.session_expiry_interval
+        if self.handle is not None and expiry is not None:
+            self.handle.prolong(expiry)
+
+    def _delivery_completed(self, event: DeliveryCompleted) -> None:
+        if self.tracer is not None:
+            self.tracer.completed(self, event)
+        if self.is_kept:
+            self._handler.delivery_completed(self, event)
+        if self.wants_more is not None:
+            self.wants_more()
+
+    def _delivery_received(self, event: DeliveryReceived) -> None:
+        self._handler.delivery_received(self, event)
+
+    def _release_received(self, event: ReleaseReceived) -> None:
+        self._handler.release_received(self, event)
+
+    def _ended(self, event: ConnectionEnded) -> None:
+        self._cancel_stall_timer()
+        if self._drain_timer is not None:
+            self._drain_timer.cancel()
+        self._limit_backlog()
+        self._handler.ended(self, event)
+
+    def _publish_dropped(self, _event: PublishDropped) -> None:
+        self._handler.publish_dropped()
+
+    def _oversize_received(self, event: OversizeReceived) -> None:
+        self.log_oversize(event.size)
+
+    def _nothing_to_do(self, event: object) -> None:
+        pass
+
+
+_HANDLERS: dict[type, Callable[[Connection, Any], None]] = {
+    ConnectReceived: Connection._connect_received,
+    SubscribeReceived: Connection._subscribe_received,
+    UnsubscribeReceived: Connection._unsubscribe_received,
+    PublishDropped: Connection._publish_dropped,
+    OversizeReceived: Connection._oversize_received,
+    ConnectionEnded: Connection._ended,
+    DeliveryCompleted: Connection._delivery_completed,
+    DeliveryReceived: Connection._delivery_received,
+    ReleaseReceived: Connection._release_received,
+    DeliveryDropped: Connection._nothing_to_do,
+    DisconnectReceived: Connection._disconnect_received,
+    AuthReceived: Connection._auth_received,
+}

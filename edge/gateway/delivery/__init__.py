@@ -1,0 +1,1 @@
+"""From routed records to clients."""

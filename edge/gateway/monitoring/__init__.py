@@ -1,0 +1,1 @@
+"""Metrics, `$SYS` topics, status reports and tracing."""

@@ -1,0 +1,1 @@
+"""The path of a PUBLISH from a connection to Kafka."""

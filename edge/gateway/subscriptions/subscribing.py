@@ -1,0 +1,218 @@
+"""A connection's subscriptions over its lifetime: resumed, changed, revoked and released."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import chain
+
+from contracts import session_event, subscription_record
+from contracts.session_event import Granted
+from contracts.shared_record import is_group
+from contracts.topics import is_exclusive
+from coordinator.shares.applications.shares import ApplicationShares
+from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.subscriptions.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.exclusive import Exclusive
+from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
+from edge.gateway.subscriptions.registry import Registry, is_application_share
+from edge.gateway.subscriptions.retained.service import Retention
+from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
+from edge.gateway.subscriptions.writer import PendingWrites, SendEvent, SubscriptionWriter
+from edge.mqtt import packets
+from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from kafkaio.appender import Appender
+
+_Apply = Callable[[Iterable[str], PendingWrites], None]
+"""Handles one batch of a connection's filters."""
+
+
+class Subscribing:
+    """Keeps the local subscriptions and their records in Kafka consistent. Calls take effect in order."""
+
+    def __init__(
+        self,
+        topic: str,
+        partitions: int,
+        node: str,
+        appender: Appender,
+        marks: DeduplicationOffsets,
+        local: LocalSubscriptions[Connection],
+        tell: SendEvent,
+        shares: ApplicationShares,
+        denied: DeniedFilters,
+        claims: ExclusiveClaims,
+        retention: Retention,
+        *,
+        exclusive: bool = False,
+    ) -> None:
+        """Connect the components.
+
+        Args:
+            topic: The subscription log.
+            partitions: Its partition count.
+            node: This gateway.
+            appender: Writes the log's records.
+            marks: The deduplication offsets of held filters.
+            local: Which connection holds which filter.
+            tell: Appends a session's event for its owner.
+            shares: The share groups of APPLICATIONs.
+            denied: Filters that no client may subscribe to.
+            claims: The holders of exclusive filters.
+            retention: Sends retained messages.
+            exclusive: Whether clients may make exclusive subscriptions.
+        """
+        self._queues = WorkQueues()
+        self._registry = registry = Registry(local, marks, shares, retention)
+        self._writer = writer = SubscriptionWriter(topic, partitions, node, appender, tell)
+        self._exclusive = Exclusive(
+            claims, node, writer.put, registry.add, writer.delete, self._give_up, tell, is_enabled=exclusive
+        )
+        self._packets = PacketHandler(self._queues, registry, writer, self._exclusive, denied)
+
+    def subscribe(
+        self, connection: Connection, event: SubscribeReceived, answer: Answer | None = None
+    ) -> None:
+        """Add subscriptions, and send SUBACK when they are durable.
+
+        With an `answer`, the request is an administrator's: it gets the reason codes, and access rules do not apply.
+        """
+
+        def confirm(reasons: list[int]) -> None:
+            connection.core.confirm_subscribe(event.packet.packet_id, reasons)
+            connection.changed()
+
+        self._packets.subscribe(
+            connection, event.packet, answer or confirm, by_administrator=answer is not None
+        )
+
+    def subscribe_unasked(
+        self, connection: Connection, subscriptions: Iterable[packets.Subscription]
+    ) -> None:
+        """Add automatic subscriptions, which get no SUBACK."""
+        packet = packets.Subscribe(0, tuple(subscriptions))
+        self._packets.subscribe(connection, packet, lambda _: None, by_administrator=False)
+
+    def unsubscribe(
+        self, connection: Connection, event: UnsubscribeReceived, answer: Answer | None = None
+    ) -> None:
+        """Remove subscriptions, and send UNSUBACK, or call `answer`, when their tombstones are durable."""
+
+        def confirm(reasons: list[int]) -> None:
+            connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
+            connection.changed()
+
+        self._packets.unsubscribe(connection, event.packet.filters, answer or confirm)
+
+    def drop_unauthorized(self, connection: Connection, done: Done = lambda: None) -> None:
+        """End the subscriptions that a client's rules no longer allow, without notifying it."""
+
+        def revoke(filters: Iterable[str], writes: PendingWrites) -> None:
+            held = ((filter, self._registry.get(connection, filter)) for filter in filters)
+            own = [filter for filter, options in held if options and not options.by_administrator]
+            self._packets.revoke(connection, unauthorized(connection, own), writes)
+
+        if connection.permissions is None:
+            done()
+        else:
+            self._for_held_filters(connection, revoke, done)
+
+    def resume(self, connection: Connection, granted: Granted, done: Done) -> None:
+        """Restore a session's subscriptions; calls back once all later publishes are routed to this gateway."""
+        # A record names the gateway that gets QoS 0, or every QoS if the session now ends with its connection.
+        is_rerouted = granted.moved or connection.handle is None or not connection.handle.is_persistent
+        stored = {one.filter: one for one in granted.subscriptions}
+
+        def restore(filters: Iterable[str], writes: PendingWrites) -> None:
+            for filter in filters:
+                self._registry.add(connection, stored[filter])
+                if is_exclusive(filter):
+                    self._exclusive.claim_again(connection, filter)
+                elif is_rerouted or is_group(filter):  # a share group's member is marked online
+                    self._writer.put(connection, stored[filter], writes.expect())
+
+        pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
+        self._in_batches(connection, list(stored), restore, pending.add())
+        self.drop_unauthorized(connection, pending.done)
+
+    def renew(self, connection: Connection, filter: str) -> None:
+        """Rewrite the record of a held subscription that the log contradicts.
+
+        A gateway that resumes after a stall deletes the subscriptions of clients that have since moved here.
+        """
+        if (held := self._registry.get(connection, filter)) is None:
+            return
+        if is_exclusive(filter):
+            self._exclusive.claim_again(connection, filter)
+        else:
+            self._writer.put(connection, _stored_form(filter, held))
+
+    def leave(self, connection: Connection, is_kept: bool, done: Done) -> None:
+        """Release a closed connection's subscriptions, and delete them unless the session persists.
+
+        Calls back when all its records are durable, so that none can follow those of the client's next connection.
+        """
+
+        def release(filters: Iterable[str], writes: PendingWrites) -> None:
+            for filter in filters:
+                if (held := self._registry.get(connection, filter)) is None:
+                    continue
+                self._registry.remove(connection, filter, writes)
+                if not is_kept:
+                    self._writer.delete(connection.client_id, filter, writes.expect())
+                elif is_group(filter) and not is_application_share(connection, filter):
+                    self._writer.put(connection, _stored_form(filter, held), writes.expect(), online=False)
+
+        self._registry.retention.left(connection)
+        self._queues.abandon_acknowledgements(connection)
+        self._for_held_filters(
+            connection, release, partial(self._writer.when_written, connection.client_id, done)
+        )
+
+    def bury(self, keys: Iterable[bytes], done: Done) -> None:
+        """Delete the subscriptions that this node's previous incarnation left; calls back when durable."""
+        writes = PendingWrites(done)
+        for key in keys:
+            self._writer.delete(*subscription_record.decode_key(key), writes.expect())
+        writes.done()
+
+    def stop(self) -> None:
+        """Drop unfinished changes."""
+        self._queues.stop()
+        self._exclusive.stop()
+
+    def _give_up(self, connection: Connection, filter: str) -> None:
+        self._in_batches(connection, [filter], partial(self._packets.revoke, connection), lambda: None)
+
+    def _for_held_filters(self, connection: Connection, apply: _Apply, done: Done) -> None:
+        """`_in_batches` for the filters that a connection holds after its queued changes."""
+        held = partial(self._registry.local.filters, connection)
+        self._queues.then(connection, lambda: self._in_batches(connection, held(), apply, done))
+
+    def _in_batches(self, connection: Connection, filters: list[str], apply: _Apply, done: Done) -> None:
+        """Queue work on any number of filters; calls back when all that it wrote is durable."""
+        batches = PendingWrites(done)
+
+        def handle(_: Connection, steps: list[list[str]], acknowledged: Done) -> None:
+            finished = batches.add()
+
+            def written() -> None:
+                acknowledged()
+                finished()
+
+            writes = PendingWrites(written)
+            apply(chain.from_iterable(steps), writes)
+            writes.done()
+
+        for span in slices(filters):
+            self._queues.put(connection, handle, filters[span], filters[span])
+        self._queues.then(connection, batches.done)
+
+
+def _stored_form(filter: str, held: Subscription) -> session_event.Subscription:
+    return session_event.Subscription(
+        filter, held.qos, held.no_local, held.retain_as_published, subscription_id=held.subscription_id
+    )

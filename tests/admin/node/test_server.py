@@ -1,0 +1,87 @@
+"""A gateway that must not run, or cannot work, exits or reports it (I16)."""
+
+import asyncio
+import sys
+
+import pytest
+
+from contracts import state_record
+from coordinator.shares.dispatcher import Dispatcher
+from edge.gateway.errors import DuplicateNodeError
+from edge.gateway.monitoring.metrics import component_health
+from edge.gateway.monitoring.metrics.observed import Observed
+from edge.mqtt.packets import Subscription
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups import stalls
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from tests.coordinator.sessions.test_cluster import join
+from tests.live.peers import eventually
+
+pytestmark = [pytest.mark.live, pytest.mark.system]
+
+_RUN = """
+import sys
+from unittest.mock import Mock
+import kafkaio.appender, kafkaio.reader
+from edge.gateway.settings.config import GatewayConfig
+from admin.node.server import run
+from kafkaio import KafkaError, KafkaException, Producer
+
+fail = Mock(side_effect=KafkaException(KafkaError(KafkaError._FATAL, "injected", fatal=True)))
+if sys.argv[3] == "reader":
+    kafkaio.reader.poll_batch = fail
+else:
+    broken = type("Broken", (Producer,), {"poll": fail})
+    kafkaio.appender.new_producer = lambda *_, **__: broken({"bootstrap.servers": sys.argv[1]})
+run(GatewayConfig(node="gw1", kafka=sys.argv[1], topic_prefix=sys.argv[2], port=0))
+"""
+
+
+@pytest.mark.parametrize("component", ["producer", "reader"])
+async def test_a_fatal_error_ends_the_process(cluster, component):
+    arguments = (sys.executable, "-c", _RUN, cluster.kafka, cluster.topics.prefix, component)
+    process = await asyncio.create_subprocess_exec(*arguments, stderr=asyncio.subprocess.PIPE)
+    try:
+        _, errors = await asyncio.wait_for(process.communicate(), 90)
+    finally:
+        if process.returncode is None:
+            process.kill()
+    assert process.returncode == 1
+    assert b"The gateway exits" in errors
+    assert b"injected" in errors
+
+
+async def test_a_duplicate_node_id_is_rejected_before_it_writes(cluster, start):
+    _, address = await start("gw1")
+    client = await join(address, "client", clean_start=True)
+    await client.subscribe(Subscription("t", 1))
+    with Offsets(cluster.kafka) as offsets:
+        before = offsets.ends(cluster.topics.subscriptions)
+        with pytest.raises(DuplicateNodeError, match="gw1 is in use"):
+            await start("gw1")
+        assert offsets.ends(cluster.topics.subscriptions) == before
+    await client.ping()
+
+
+async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(cluster, start, monkeypatch):
+    def load(*_):
+        raise KafkaNotReadyError("injected")
+
+    monkeypatch.setattr(Dispatcher, "load", load)
+    monkeypatch.setattr(stalls, "STALLED_SECONDS", 0.0)
+    monkeypatch.setattr(component_health, "_LASTING_MS", 0)
+    gateway, _ = await start("gw1", state_interval=0.2, persistence_store=None)
+    observed = Observed(gateway.config)
+    observed.watch(gateway)
+    topic = cluster.topics.states
+    with Offsets(cluster.kafka) as offsets, RangeReader(cluster.kafka) as reader:
+
+        def is_reported():
+            records = reader.latest(topic, 0, 0, offsets.end(topic))
+            states = [state_record.decode(one.key(), one.value()) for one in records]
+            return any("injected" in check.reason for state in states for check in state.failing)
+
+        await eventually(is_reported, "the state record")
+    assert "injected" in observed.ready.failures()["shares"].reason
+    assert not observed.live.failures()

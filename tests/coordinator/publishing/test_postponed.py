@@ -1,0 +1,88 @@
+"""Publishes to a topic with many new subscribers."""
+
+import pytest
+
+from contracts.publish_record import decode_routes
+from contracts.route_table import DEVICE
+from edge.mqtt.packets import Publish
+from edge.mqtt.properties import Properties
+from edge.mqtt.reason_codes import ReasonCode
+from tests.edge.gateway.publish.test_ingress import PlayedConnection, Setting
+from tests.live.peers import eventually
+
+TOPIC = "t" * 44
+
+
+def fleet(size, max_held=64 << 20):
+    setting = Setting(max_held)
+    for number in range(size):
+        setting.fresh.add(0, number, TOPIC, f"{number:036}", DEVICE)
+    return setting
+
+
+def payloads(setting):
+    return [value for value, _, _ in setting.kafka.appended]
+
+
+def routes(setting, position):
+    return decode_routes(dict(setting.kafka.appended[position][1]).get("routes"))
+
+
+@pytest.mark.parametrize(("size", "payload"), [(2_185, 1 << 20), (17_000, 100)])
+async def test_routes_may_fill_the_record(size, payload):
+    setting = fleet(size)
+    setting.publish(1, payload=bytes(payload), topic=TOPIC)
+    setting.release()
+    assert len(set(routes(setting, 0))) == size
+
+
+async def test_a_publish_waits_in_order_until_its_routes_fit():
+    setting = fleet(50_000)
+    setting.publish(1, payload=b"first", topic=TOPIC)
+    setting.publish(2, payload=b"second")
+    setting.ingress.submit(PlayedConnection(), Publish(TOPIC, b"QoS 0 takes node routes only"))
+    setting.release()
+    assert (len(payloads(setting)), setting.connection.confirmed) == (1, [])
+
+    setting.publish(3, payload=b"third")  # reaches the barrier before the retry does
+    setting.fresh.prune(0, 49_000)
+    await eventually(lambda: len(setting.waiting) == 2, "the retry")
+    setting.publish(4, payload=b"fourth")
+    setting.release()
+    assert payloads(setting)[1:] == [b"first", b"second", b"third", b"fourth"]
+    assert len(routes(setting, 1)) == 1_000
+    for position in range(5):
+        setting.kafka.acknowledge(position)
+    assert setting.connection.confirmed == [(1, 0), (2, 0), (3, 0), (4, 0)]
+    assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
+
+
+async def test_a_waiting_will_is_left_to_the_owner_when_the_session_is_lost():
+    setting = fleet(20_000)
+    setting.connection.will = Publish(TOPIC, b"will", 1)
+    setting.submit(setting.connection.will)
+    setting.release()
+    assert setting.connection.held_bytes
+    setting.connection.is_given_up = True
+    await eventually(lambda: setting.waiting, "the retry")
+    setting.release()
+    assert (payloads(setting), setting.connection.is_will_left, setting.ingress.held_bytes) == ([], True, 0)
+
+
+async def test_waiting_publishes_are_bounded_and_pause_no_other_client():
+    setting = fleet(20_000, max_held=65_536)
+    clients = [PlayedConnection() for _ in range(33)]
+    for client in clients:
+        setting.ingress.submit(client, Publish(TOPIC, bytes(1_536), 1, packet_id=1))
+        setting.release()
+    assert (clients[0].confirmed, clients[-1].confirmed) == ([], [(1, ReasonCode.QUOTA_EXCEEDED)])
+    setting.publish(1, payload=b"other")
+    setting.release()
+    assert (payloads(setting), setting.connection.is_reading) == ([b"other"], True)
+
+
+async def test_properties_that_leave_no_room_for_routes_are_rejected():
+    setting = fleet(0)
+    setting.publish(1, properties=Properties(user_properties=(("", ""),) * 100_000))
+    setting.release()
+    assert (payloads(setting), setting.connection.confirmed) == ([], [(1, ReasonCode.QUOTA_EXCEEDED)])

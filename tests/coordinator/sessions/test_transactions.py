@@ -1,0 +1,90 @@
+"""What an owner writes for administrators and for unavailable topics, on the mock cluster."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+from confluent_kafka import TopicPartition
+
+from contracts import command_answer, session_event, subscription_record
+from contracts.command_answer import DONE, CommandAnswer
+from contracts.kafka_topics import KafkaTopics, subscription_partition
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from contracts.session_census import Census
+from contracts.session_event import Subscription
+from coordinator.sessions.effects import Answer, Effect, Reply, Subscribe
+from coordinator.sessions.transactions import Transactions
+from kafkaio import destinations
+from kafkaio.clients import new_admin, new_consumer
+from kafkaio.destinations import Destinations
+from kafkaio.groups.role import GroupBatch
+from kafkaio.transactions import fencing_producer
+from tests.kafkaio.mock_cluster import MockCluster
+
+MEMBER, ALONE = Subscription("$share/g/a", 1), Subscription("b", 1)
+EFFECTS: list[Effect] = [
+    Subscribe("id", "gw1", MEMBER),
+    Subscribe("id", "gw1", ALONE, "app"),
+    Reply(CommandAnswer("k", DONE, (1, 1))),
+]
+
+
+TOPICS = KafkaTopics("tx")
+
+
+@pytest.fixture
+def brokers():
+    with closing(MockCluster()) as cluster:
+        creator = new_admin(cluster.bootstrap, {"allow.auto.create.topics": True})
+        for topic in (*TOPICS.shared(), *TOPICS.of_node("gw1"), *TOPICS.of_node("gw2")):
+            creator.list_topics(topic.name, timeout=60)
+        yield cluster
+
+
+@pytest.fixture
+def commit(brokers, monkeypatch):
+    monkeypatch.setattr(destinations, "_ELECTION", 0.0)
+    monkeypatch.setattr(destinations, "_LOOKUP", 60.0)
+    kafka = brokers.bootstrap
+    owned = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
+    with (
+        closing(new_consumer(kafka)) as group,
+        closing(Transactions(kafka, TOPICS, TopicPartitioner(DEFAULT_RULES, 1), Destinations(kafka))) as work,
+    ):
+        batch = GroupBatch(
+            {0: owned}, {}, {0: fencing_producer(kafka, "id")}, group.consumer_group_metadata()
+        )
+        yield lambda effects: work.commit(batch, [(owned, effects)], 0.0)
+
+
+def read(kafka: str, topic: str, partition: int) -> tuple[bytes, bytes]:
+    """The first record of a partition."""
+    consumer = new_consumer(kafka)
+    consumer.assign([TopicPartition(topic, partition, 0)])
+    message = consumer.poll(60)
+    consumer.close()
+    assert message is not None
+    assert message.error() is None
+    return message.key() or b"", message.value() or b""
+
+
+def test_subscriptions_and_the_answer(brokers, commit):
+    commit(EFFECTS)
+    assert command_answer.decode(*read(brokers.bootstrap, TOPICS.command_answers, 0)).reasons == (1, 1)
+    for one, kind, is_online in ((MEMBER, "device", False), (ALONE, "app", True)):
+        partition = subscription_partition(one.filter, 4)
+        record = subscription_record.decode(*read(brokers.bootstrap, TOPICS.subscriptions, partition))
+        assert (record.subscribed_filter, record.kind, record.online) == (one.filter, kind, is_online)
+
+
+def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commit):
+    healthy, offline = map(TOPICS.session_responses, ("gw1", "gw2"))
+    for topic in (offline, TOPICS.command_answers):
+        brokers.elect(topic, -1)
+    refused = session_event.Refused("connection", 0x97)
+    commit([*EFFECTS, Answer("gw2", "late", refused), Answer("gw1", "served", refused)])
+    assert read(brokers.bootstrap, healthy, 0)[0] == b"served"
+    brokers.elect(offline, 2)
+    assert read(brokers.bootstrap, offline, 0)[0] == b"late"

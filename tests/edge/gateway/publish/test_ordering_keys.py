@@ -1,0 +1,64 @@
+"""Every part of a gateway that writes or searches `tbmq.msg.all` follows the stored ordering rules."""
+
+import pytest
+
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from contracts.partitioner import partition_of
+from contracts.session_event import ExchangeBegun
+from contracts.session_record import KeptWill
+from contracts.will_record import Will as StoredWill
+from coordinator.sessions.effects import PublishWill
+from coordinator.sessions.will_publications import WillPublications
+from edge.gateway.sessions.requests import Requests
+from edge.mqtt.packets import Will
+from kafkaio.ordering import propose_rules
+from kafkaio.transactions import fencing_producer, transaction
+from tests.coordinator.publishing.test_publications import records
+from tests.live.peers import V3_1_1, Peer, eventually
+
+pytestmark = pytest.mark.live
+
+PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
+BIRTH, DATA, COMMAND, DEATH = TOPICS = [
+    f"spBv1.0/g/{kind}/n2" for kind in ("NBIRTH", "NDATA", "NCMD", "NDEATH")
+]
+BY_RULE = dict.fromkeys(TOPICS, PARTITIONER.partition(BIRTH.encode()))
+BY_TOPIC = {topic: partition_of(topic.encode(), 3) for topic in TOPICS}
+
+
+def published(cluster):
+    found = records(cluster, cluster.topics.publishes)
+    return {one.key().decode(): one.partition() for one in found if one.key().decode() in TOPICS}
+
+
+@pytest.mark.parametrize("expected", [BY_RULE, BY_TOPIC], ids=["new cluster", "existing cluster"])
+async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, monkeypatch, expected):
+    assert BY_RULE[BIRTH] not in BY_TOPIC.values()
+    if expected is BY_RULE:
+        propose_rules(cluster.kafka, cluster.topics, DEFAULT_RULES)
+    events, send = [], Requests.send
+
+    def record_event(requests, client_id, event, *rest):
+        events.append(event)
+        send(requests, client_id, event, *rest)
+
+    monkeypatch.setattr(Requests, "send", record_event)
+    gateway, address = await start("gw1")
+    node = await Peer.connect(address, V3_1_1, clean_start=False, will=Will(DEATH, b"x", 1))
+    await node.publish(f"$delayed/1/{COMMAND}", "x")
+    await node.publish(BIRTH, "x", 0, retain=True)
+    await node.publish(DATA, "x", 2)
+    node.client.drop()
+    await eventually(lambda: gateway.counters.delayed_published, "the delayed message")
+    await eventually(lambda: DEATH in published(cluster), "the will")
+    assert published(cluster) == expected
+    assert [one.source_partition for one in events if isinstance(one, ExchangeBegun)] == [expected[DATA]]
+
+
+def test_a_lost_gateways_will_is_written_and_found_by_the_rule(cluster):
+    wills = WillPublications(cluster.kafka, cluster.topics, PARTITIONER)
+    lost = [PublishWill("node", KeptWill("connection", StoredWill(DEATH, b"x"), begun_at_ms=0))]
+    with transaction(fencing_producer(cluster.kafka, cluster.topics.prefix)) as writing:
+        wills.write(writing, wills.prepare(lost))
+    assert wills.prepare(lost).publications == []
+    assert published(cluster) == {DEATH: BY_RULE[DEATH]}

@@ -1,0 +1,83 @@
+"""Large packets and large route headers on a real Kafka, without a router."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+from typer.testing import CliRunner
+
+from admin.cli.topics import app
+from contracts.publish_record import QOS_HEADERS
+from contracts.route_table import DEVICE
+from contracts.session_event import ConnectRequested
+from contracts.wall_clock import epoch_ms
+from contracts.will_record import Will
+from edge.mqtt import packets
+from edge.mqtt.properties import Properties
+from edge.mqtt.writing import write_packet
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.record_limits import check_packet_limit, record_limit
+from kafkaio.topics import create_topics
+from routing.size_guard import SizeLimits, size_limits
+from tests.coordinator.delayed.test_on_kafka import Log
+from tests.live.peers import V5, Peer, eventually
+
+pytestmark = pytest.mark.live
+
+MIB = 1 << 20
+
+
+async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
+    kafka, topics = cluster.kafka, cluster.topics
+    create_topics(kafka, [topics.of_application("old")])
+    with pytest.raises(KafkaNotReadyError, match=f"topics repair .* --max-packet-size {16 * MIB}"):
+        check_packet_limit(kafka, topics, 16 * MIB)
+    arguments = ["--kafka", kafka, "--topic-prefix", topics.prefix]
+    for command in (["repair", "--max-packet-size", str(16 * MIB)], ["check"]):
+        result = CliRunner().invoke(app, command + arguments)
+        assert result.exit_code == 0, result.output
+
+    gateway, address = await start("gw1", max_packet_size=16 * MIB)
+    assert record_limit(kafka, topics.downlink("gw1")) == 18 * MIB
+    assert size_limits(kafka, topics, ["missing"], exact_guard=True) == SizeLimits(18 * MIB)
+    peer, payload = await Peer.connect(address), bytes(16 * MIB - 30)
+    assert await peer.publish("$delayed/0/t", payload, retain=True) == 0
+    await eventually(lambda: gateway.counters.delayed_published, "the scheduler")
+    await peer.subscribe("t", qos=1)
+    assert len((await peer.take())[0].payload) == len(payload)
+    peer.client.drop()
+
+    reader, writer = await asyncio.open_connection(address.host, address.port)
+    will = packets.Will("t", b"", properties=Properties(user_properties=(("", ""),) * 60_000))
+    with closing(writer):
+        writer.write(write_packet(packets.Connect("c", V5, will=will), V5))
+        assert (await reader.readexactly(4))[3] == 0x95
+
+
+async def test_wills_and_delayed_messages_wait_for_room_in_order(cluster, start):
+    gateway, address = await start("gw1")
+    pending = gateway._way_in.ingress._fresh
+    for number in range(50_000):
+        pending.add(0, number, "fleet", f"{number:036}", DEVICE)
+    peer, other = await Peer.connect(address), await Peer.connect(address)
+    await peer.publish("$delayed/0/fleet", "first")
+    await peer.publish("$delayed/0/fleet", "second", qos=0)
+    will = Will("fleet", b"will", (QOS_HEADERS[1],))
+    gateway._requests.send(
+        "lost", ConnectRequested("gone", "boot", "c", True, 0, 5, "DEVICE", epoch_ms(), will=will)
+    )
+    with closing(Log(cluster.kafka, cluster.topics.delayed)) as delayed:
+        await eventually(lambda: len(delayed.look()) == 3, "the owner to postpone the will")
+    await other.publish("$delayed/0/fleet", "other", qos=0)
+    with closing(Log(cluster.kafka, cluster.topics.publishes)) as published:
+        await eventually(published.look, "another client's message")
+        assert [one.value() for one in published.records] == [b"other"]
+        pending.prune(0, 50_000 - 25_870)  # what is left fills the record
+        await eventually(lambda: len(published.look()) == 4, "the postponed messages")
+    assert [one.value() for one in published.records if one.value() != b"will"] == [
+        b"other",
+        b"first",
+        b"second",
+    ]
+    for one in (peer, other):
+        one.client.drop()

@@ -1,0 +1,237 @@
+"""One client's filters cost linear work, a bounded amount per loop iteration, and few Kafka round trips (I10)."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from contracts import session_event, subscription_record
+from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, KafkaTopics
+from contracts.publish_record import PublishRecord
+from contracts.retained_record import RetainedRecord
+from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.subscriptions.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.subscriptions.retained import service as retention
+from edge.gateway.subscriptions.subscribing import Subscribing
+from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
+from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
+from edge.mqtt.states import State
+from telemetry.counters import Counters
+from tests.edge.gateway.subscriptions.harness import PlayedClient
+from tests.edge.gateway.subscriptions.retained.test_service import Placed, PlayedBarrier
+
+COUNT = 1_500
+FILTERS = [f"f/{number}" for number in range(COUNT)]
+
+every_kind = pytest.mark.parametrize("gateway", ["clean", "DEVICE", "APPLICATION"], indirect=True)
+
+
+class CountingSubscriptions(LocalSubscriptions):
+    changes = copied = 0
+
+    def add(self, *arguments):
+        self.changes += 1
+        return super().add(*arguments)
+
+    def remove(self, *arguments):
+        self.changes += 1
+        return super().remove(*arguments)
+
+    def filters(self, subscriber):
+        found = super().filters(subscriber)
+        self.copied += len(found)
+        return found
+
+
+class FakeGateway:
+    """Subscriptions and retained messages for one client, on a Kafka that answers once per round trip."""
+
+    def __init__(self, kind):
+        self.client = client = PlayedClient(is_persistent=kind != "clean")
+        client.permissions, client.is_kept, client.handle.client_type = None, kind != "clean", kind
+        self.acks, self.events, self.copies, self.in_flight, self.lookups = [], [], [], [], []
+        client.core.confirm_subscribe = client.core.confirm_unsubscribe = lambda *ack: self.acks.append(ack)
+        self.stored, self.ended = set(), []
+        self.most_changes = self.most_in_flight = self.round_trips = 0
+        self.local, self.marks, self.claims = (
+            CountingSubscriptions(),
+            DeduplicationOffsets(),
+            ExclusiveClaims(),
+        )
+        self.retention = retention.Retention("", KafkaTopics(), 1, "gw1", self, self.local, Counters(), dict)
+        shares = SimpleNamespace(entities=self)
+        parts = self.marks, self.local, self.send, shares, DeniedFilters(""), self.claims, self.retention
+        self.subscribing = Subscribing("subscriptions", 1, "gw1", self, *parts, exclusive=True)
+
+    async def refused(self, groups):
+        self.lookups.append(groups)
+        return dict.fromkeys(groups, 0x83)
+
+    def enqueue(self, _topic, value, key, _headers, durable, _partition):
+        def written(*report):
+            client_id, filter = subscription_record.decode_key(key)
+            if value is None:
+                self.stored.discard(filter)
+            else:
+                self.stored.add(filter)
+                self.claims.read(client_id, filter, subscription_record.decode(key, value).qos)
+            durable(*report)
+
+        self.in_flight.append(written)
+
+    def append(self, _topic, value, _key, _headers, durable):
+        self.copies.append(value.decode())
+        self.in_flight.append(durable)
+
+    def send(self, _client_id, event, durable):
+        self.events.append(event)
+        self.in_flight.append(durable)
+
+    def subscribe(self, filters, packet_id=1):
+        packet = Subscribe(packet_id, tuple(Subscription(filter, 1) for filter in filters))
+        self.subscribing.subscribe(self.client, SubscribeReceived(packet))
+
+    def unsubscribe(self, filters):
+        self.subscribing.unsubscribe(self.client, UnsubscribeReceived(Unsubscribe(2, tuple(filters))))
+
+    def close(self):
+        self.client.core.state = State.CLOSED
+        self.subscribing.leave(self.client, self.client.is_kept, lambda: self.ended.append(len(self.stored)))
+
+    async def settle(self, *, has_retained_loaded=True):
+        while True:
+            for _ in range(50):  # Kafka is much slower than the loop
+                self.most_changes, self.local.changes = max(self.most_changes, self.local.changes), 0
+                await asyncio.sleep(0)
+            if not self.in_flight:
+                return
+            self.round_trips += 1
+            self.most_in_flight = max(self.most_in_flight, len(self.in_flight))
+            written, self.in_flight = self.in_flight, []
+            for durable in written:
+                durable(None, Placed(0))
+            if has_retained_loaded:
+                self.retention._barrier.open()
+
+    def assert_paced(self):
+        assert self.most_changes <= 2 * BATCH
+        assert self.most_in_flight <= WINDOW + BATCH
+        assert self.local.copied <= 2 * COUNT
+        assert not self.subscribing._queues._queues
+
+
+@pytest.fixture
+async def gateway(request, monkeypatch):
+    monkeypatch.setattr(retention, "LogBarrier", lambda *given: PlayedBarrier(given[-1]))
+    monkeypatch.setattr(retention, "RetainedTail", lambda *_: None)
+    return FakeGateway(getattr(request, "param", "DEVICE"))
+
+
+@every_kind
+async def test_large_packets_get_one_acknowledgement_each(gateway):
+    gateway.subscribe(FILTERS)
+    gateway.unsubscribe([*FILTERS[1:], "unknown"])
+    await gateway.settle()
+    gateway.assert_paced()
+    assert gateway.acks == [(1, [1] * COUNT), (2, [0] * (COUNT - 1) + [0x11])]
+    assert gateway.stored == {FILTERS[0]}
+
+
+@pytest.mark.parametrize("gateway", ["DEVICE", "APPLICATION"], indirect=True)
+@pytest.mark.parametrize("retained", [[], FILTERS], ids=["nothing retained", "all retained"])
+async def test_pipelined_subscribes_share_round_trips(gateway, retained):
+    for offset, topic in enumerate(retained):
+        record = PublishRecord(topic, topic.encode(), "p", qos=1)
+        gateway.retention.view.take(RetainedRecord(record, 0, offset), 0)
+    for packet_id, filter in enumerate(FILTERS, 1):
+        gateway.subscribe([filter], packet_id)
+    await gateway.settle()
+    assert gateway.acks == [(packet_id, [1]) for packet_id in range(1, COUNT + 1)]
+    assert gateway.copies == retained
+    assert gateway.round_trips <= 6
+    assert len(gateway.events) <= 20
+    assert not gateway.retention._keeping._work
+
+
+async def test_pipelined_exclusive_subscribes_share_round_trips(gateway):
+    for filter in FILTERS[:100]:
+        gateway.subscribe([f"$exclusive/{filter}"])
+    await gateway.settle()
+    assert gateway.acks == [(1, [1])] * 100
+    assert gateway.round_trips <= 6
+
+
+@pytest.mark.parametrize("gateway", ["APPLICATION"], indirect=True)
+async def test_later_packets_wait_for_a_share_lookup(gateway):
+    gateway.subscribe(["$share/g/missing", "a"])
+    gateway.unsubscribe(["a"])
+    await gateway.settle()
+    assert gateway.lookups == [["$share/g/missing"]]
+    assert gateway.acks == [(1, [0x83, 1]), (2, [0])]
+
+
+@every_kind
+async def test_a_close_follows_queued_changes_without_waiting_for_retained_messages(gateway):
+    gateway.subscribe(FILTERS)
+    await gateway.settle(has_retained_loaded=False)
+    gateway.close()
+    await gateway.settle(has_retained_loaded=False)
+    gateway.assert_paced()
+    assert gateway.ended == [COUNT if gateway.client.is_kept else 0]
+    assert len(gateway.local) == len(gateway.marks) == 0
+
+
+@pytest.mark.parametrize("gateway", ["APPLICATION"], indirect=True)
+async def test_a_close_skips_queued_lookups(gateway):
+    gateway.subscribe([f"$share/g/{filter}" for filter in FILTERS])
+    gateway.close()
+    await gateway.settle()
+    assert (len(gateway.lookups), gateway.ended) == (1, [0])
+
+
+async def test_a_session_that_may_have_moved_gets_no_queued_subscriptions(gateway):
+    gateway.subscribe(FILTERS)
+    gateway.client.is_given_up = True
+    gateway.close()
+    await gateway.settle()
+    assert gateway.ended == [BATCH]
+
+
+@every_kind
+async def test_a_resume_finishes_when_all_is_rerouted_or_revoked(gateway):
+    gateway.client.allow("f/.")
+    stored = tuple(map(session_event.Subscription, FILTERS))
+    granted = session_event.Granted("c", "handle", True, 60, stored, moved=True)
+    gateway.subscribing.resume(gateway.client, granted, lambda: gateway.acks.append(sorted(gateway.stored)))
+    await gateway.settle()
+    gateway.assert_paced()
+    assert gateway.acks == [FILTERS[:10]]
+
+
+@pytest.mark.parametrize(
+    ("filters", "partitions"),
+    [([filter + "\x01" * 60_000 for filter in FILTERS[:17]], 1), (FILTERS, 128)],
+    ids=["escaped filters", "many partitions"],
+)
+async def test_session_events_fit_into_kafka_records(gateway, filters, partitions):
+    for partition in range(partitions):
+        gateway.marks.see(partition, 10**12)
+    gateway.subscribe(filters)
+    gateway.unsubscribe(filters)
+    await gateway.settle()
+    assert max(len(session_event.encode(event)) for event in gateway.events) < MAX_PUBLISH_RECORD_BYTES
+    assert [filter for event in gateway.events for filter in getattr(event, "filters", ())] == filters
+
+
+async def test_a_failed_lookup_disconnects_the_client_and_releases_its_session(gateway):
+    async def fail(_groups):
+        raise RuntimeError
+
+    gateway.refused = fail
+    gateway.client.disconnect_soon = lambda _: gateway.close()
+    gateway.subscribe(["$exclusive/a"])
+    await gateway.settle()
+    assert gateway.ended == [0]

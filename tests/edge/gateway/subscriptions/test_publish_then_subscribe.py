@@ -1,0 +1,40 @@
+"""A subscription does not apply to what its client published before it, even if the node has that route (I15)."""
+
+from __future__ import annotations
+
+from edge.gateway.subscriptions.local import Subscription
+from tests.edge.gateway import test_fanout, test_ingress
+from tests.edge.gateway.subscriptions.retained.test_service import setting  # noqa: F401 - a fixture
+
+
+async def test_an_earlier_publish_reaches_only_earlier_subscribers():
+    early, publisher = test_fanout.PlayedClient("early"), test_fanout.PlayedClient("p")
+    node = test_fanout.Setting(early, publisher)
+    node.subscribe("early", "t", Subscription(1))
+    publishing = test_ingress.Setting(on_durable=node.marks.see)
+    publishing.publish(1)
+    publishing.release()
+    publishing.kafka.acknowledge(0, place=(0, 5))
+    node.subscribe("p", "t", Subscription(1))
+    for offset in (5, 6):
+        node.take(test_fanout.Sent((0, offset), "t"), "t")
+    assert [packet.payload for packet in early.publishes()] == [b"0:5", b"0:6"]
+    assert [packet.payload for packet in publisher.publishes()] == [b"0:6"]
+
+
+async def test_an_earlier_publish_does_not_replace_the_retained_message(setting):  # noqa: F811
+    setting.retain("t", 5)
+    turn, _ = setting.subscribe("t")
+    setting.local.add(setting.connection, "t", Subscription(1, floors=(5,)))
+    setting.retention.order.admit(0, 5, "t", "t", True, {})
+    setting.durable(turn, "it")
+    setting.barrier.open()
+    assert setting.client.taken() == [5]
+
+
+async def test_a_delivery_report_without_an_offset_is_acknowledged():
+    publishing = test_ingress.Setting(on_durable=test_fanout.Setting().marks.see)
+    publishing.publish(1)
+    publishing.release()
+    publishing.kafka.acknowledge(0, place=(0, None))
+    assert publishing.connection.confirmed == [(1, 0)]
