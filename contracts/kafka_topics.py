@@ -44,6 +44,16 @@ MIN_IN_SYNC = "min.insync.replicas"
 SAFE_REPLICATION, SAFE_IN_SYNC = 3, 2
 """The fewest replicas, and in-sync replicas, with which a failed broker neither blocks writes nor loses records."""
 
+_COMPACTED = {
+    "cleanup.policy": "compact",
+    "delete.retention.ms": str(TOMBSTONE_RETENTION_MS),
+    # Kafka never compacts the active segment (1 GiB by default), and a node that starts reads all of it.
+    "segment.bytes": str(16 << 20),
+}
+# An hour is ample for what is read at once or never.
+_DOWNLINK = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
+_INTAKE = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(7 * _DAY_MS)}
+
 
 @dataclass(frozen=True)
 class KafkaTopic:
@@ -89,6 +99,41 @@ class KafkaTopics:
     def persisted(self) -> str:
         """Messages for persistent clients, and what became of them: one log, from which each gateway delivers."""
         return f"{self.prefix}.msg.persisted"
+
+    def persisted_downlink(self, node: str) -> str:
+        """The records of `persisted` for the clients that are connected to one node."""
+        validate_node(node)
+        return f"{self.prefix}.msg.downlink.persisted.{node}"
+
+    @property
+    def attachments(self) -> str:
+        """Which node wants which client's records of `persisted`; partitioned like it."""
+        return f"{self.prefix}.client.attachments"
+
+    @property
+    def inbox(self) -> str:
+        """Messages from any Kafka producer, which a coordinator publishes like a client's."""
+        return f"{self.prefix}.msg.inbox"
+
+    @property
+    def edges(self) -> str:
+        """Each edge's lease and uplink position: compacted, partitioned like `inbox`."""
+        return f"{self.prefix}.sys.edges"
+
+    def uplink(self, node: str) -> str:
+        """Everything that one edge writes."""
+        validate_node(node)
+        return self.uplink_prefix + node
+
+    @property
+    def uplink_prefix(self) -> str:
+        """What `uplink` puts before the node id."""
+        return f"{self.prefix}.msg.uplink."
+
+    def events(self, node: str) -> str:
+        """A coordinator's results, answers and events for one edge."""
+        validate_node(node)
+        return f"{self.prefix}.msg.downlink.events.{node}"
 
     @property
     def retained(self) -> str:
@@ -207,12 +252,7 @@ class KafkaTopics:
             share_partitions: Of `shares` and `share_states`. To change it later would move groups to others.
             retained_partitions: Of `retained`. To change it later would give a topic two partitions.
         """
-        compacted = {
-            "cleanup.policy": "compact",
-            "delete.retention.ms": str(TOMBSTONE_RETENTION_MS),
-            # Kafka never compacts the active segment (1 GiB by default), and a gateway that starts reads all of it.
-            "segment.bytes": str(16 << 20),
-        }
+        compacted = dict(_COMPACTED)
         session_bytes = {"max.message.bytes": str(MAX_SESSION_RECORD_BYTES)}
         return [
             KafkaTopic(
@@ -265,18 +305,37 @@ class KafkaTopics:
                 1,
                 compacted | {"segment.bytes": str(1 << 20), "min.cleanable.dirty.ratio": "0.1"},
             ),
+            *self.of_coordinators(session_partitions, persisted_partitions),
+        ]
+
+    def of_coordinators(self, intake_partitions: int, persisted_partitions: int) -> list[KafkaTopic]:
+        """The shared topics that release 0.1.0 did not have; a coordinator creates them if they are missing."""
+        return [
+            KafkaTopic(self.inbox, intake_partitions, dict(_INTAKE)),
+            # Rewritten with every uplink batch, and read whole when a partition moves.
+            KafkaTopic(self.edges, intake_partitions, _COMPACTED | {"segment.bytes": str(1 << 20)}),
+            KafkaTopic(self.attachments, persisted_partitions, dict(_COMPACTED)),
         ]
 
     def of_node(self, node: str) -> list[KafkaTopic]:
         """The topics of one gateway; it creates them itself when it starts, before it takes a client."""
-        # One partition keeps a message's records together; an hour is ample for what is read at once or never.
-        routed = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
+        # One partition keeps a message's records together.
+        routed = dict(_DOWNLINK)
         answers = {"max.message.bytes": str(MAX_SESSION_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
         return [
             KafkaTopic(self.downlink(node), 1, routed),
             KafkaTopic(self.share_downlink(node), 1, routed),
             KafkaTopic(self.session_responses(node), 1, answers),
             KafkaTopic(self.disconnects(node), 1, {"retention.ms": str(_HOUR_MS)}),
+            KafkaTopic(self.persisted_downlink(node), 1, routed),
+        ]
+
+    def of_edge(self, node: str) -> list[KafkaTopic]:
+        """The topics of a node without a coordinator of its own. It writes the uplink and reads the others."""
+        return [
+            *self.of_node(node),
+            KafkaTopic(self.events(node), 1, dict(_DOWNLINK)),
+            KafkaTopic(self.uplink(node), 1, dict(_INTAKE)),
         ]
 
     def of_commands(self) -> KafkaTopic:

@@ -1,0 +1,50 @@
+"""The first header of every record in an edge's uplink and event topics."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+
+from contracts.errors import RecordError
+from contracts.headers import Headers
+from contracts.link import messages
+
+PUBLISH = "publish"
+"""The kind of a record that has the format of `tbmq.msg.all`."""
+_HEADER = "link"
+_Name = Annotated[str, msgspec.Meta(max_length=100)]
+
+
+class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+    """What a record is, and to which incarnation it belongs. The topic identifies the node."""
+
+    kind: _Name
+    """`PUBLISH`, a `Log`, or the class name of a request or event."""
+    boot: _Name
+    sequence: int = 0
+    """Numbers an incarnation's uplink records from 1. An answer repeats that of its query."""
+    epoch: int = 0
+    """Of requests and events; those of an earlier epoch are dropped."""
+    connection_id: _Name = ""
+    wants_result: bool = False
+    """Whether the edge waits for `Committed`. If not, it may have acknowledged the record already."""
+
+    def header(self) -> tuple[str, bytes]:
+        """The Kafka header."""
+        return _HEADER, messages.encode(self)
+
+
+def wrap(
+    message: messages.Request | messages.Event, boot: str, sequence: int = 0, epoch: int = 0
+) -> tuple[bytes, Headers]:
+    """The value and headers of a request's or event's record."""
+    return messages.encode(message), [Envelope(type(message).__name__, boot, sequence, epoch).header()]
+
+
+def read_envelope(headers: Sequence[tuple[str, bytes | None]]) -> Envelope:
+    """A record's envelope; raises `RecordError`."""
+    if not headers or headers[0][0] != _HEADER:
+        raise RecordError(f"the first header is not {_HEADER!r}")
+    return messages.decode(Envelope, headers[0][1])

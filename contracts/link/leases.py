@@ -1,0 +1,73 @@
+"""An edge's lease: how it is taken, renewed and ended, and its record in `tbmq.sys.edges`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+
+from contracts.errors import RecordError
+from contracts.link.messages import Event, Request
+from contracts.link.port import Result
+
+
+class Join(Request, frozen=True):
+    """The first record of an incarnation. It supersedes any earlier incarnation of the node."""
+
+    lease_ms: Annotated[int, msgspec.Meta(ge=1_000, le=86_400_000)]
+
+
+class Leave(Request, frozen=True):
+    """The last record of an incarnation."""
+
+
+class Fence(Request, frozen=True):
+    """Written to an edge's uplink by a session owner, when the edge does not release a connection in time."""
+
+    client_id: str
+    connection_id: str
+
+
+class Serving(Event, frozen=True):
+    """A coordinator has begun to serve the edge; the envelope has the new epoch."""
+
+    coordinator: str
+
+
+class LeaseExpired(Event, frozen=True):
+    """The cluster has released this incarnation's sessions."""
+
+
+class Committed(Event, frozen=True):
+    """The results of the uplink records that asked for one, by sequence number."""
+
+    results: dict[int, Result]
+
+
+class EdgeRecord(msgspec.Struct):
+    """The durable state of one uplink. The key is the node id."""
+
+    boot: str = ""
+    """The latest incarnation."""
+    lease_ms: int = 0
+    """0 once that incarnation has left or its lease has expired."""
+    epoch: int = 0
+    """Counts how often a coordinator has begun to serve the node."""
+    next_offset: int = 0
+    sequence: int = 0
+    """Of the incarnation's last record that took effect."""
+    fenced: set[str] = set()
+    """Connections that have lost their session, until the edge confirms their end."""
+
+
+def encode_edge(record: EdgeRecord) -> bytes:
+    """The record's JSON."""
+    return msgspec.json.encode(record)
+
+
+def decode_edge(value: bytes) -> EdgeRecord:
+    """Read a record that is not a tombstone; raises `RecordError`."""
+    try:
+        return msgspec.json.decode(value, type=EdgeRecord)
+    except (msgspec.DecodeError, ValueError) as error:
+        raise RecordError(f"invalid edge record: {error}") from None

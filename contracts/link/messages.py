@@ -1,0 +1,47 @@
+"""Requests and events between an edge and its coordinator, and their MessagePack encoding.
+
+A class's name and its field names are the wire format. Add fields with defaults, and rename nothing.
+"""
+
+from __future__ import annotations
+
+from typing import Generic, TypeVar
+
+import msgspec
+
+from contracts.errors import RecordError
+
+
+class Request(msgspec.Struct, frozen=True, omit_defaults=True):
+    """From an edge to its coordinator."""
+
+
+class Event(msgspec.Struct, frozen=True, omit_defaults=True):
+    """From a coordinator to an edge."""
+
+
+AnswerT = TypeVar("AnswerT", bound=Event)
+EventT = TypeVar("EventT", bound=Event)
+RequestT = TypeVar("RequestT", bound=Request)
+_T = TypeVar("_T")
+
+
+class Query(Request, Generic[AnswerT], frozen=True):
+    """A request with one answer. Repeating it must be harmless: a new coordinator is asked again."""
+
+
+class CoordinatorChanged(Event, frozen=True):
+    """Another coordinator serves this edge. It knows of no earlier request, and events may have been lost."""
+
+
+def encode(message: msgspec.Struct) -> bytes:
+    """The fields of a message, without its type."""
+    return msgspec.msgpack.encode(message)
+
+
+def decode(kind: type[_T], value: bytes | None) -> _T:
+    """Read a message of a known type; raises `RecordError`."""
+    try:
+        return msgspec.msgpack.decode(value or b"", type=kind)
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        raise RecordError(f"invalid {kind.__name__}: {error}") from None

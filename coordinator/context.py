@@ -1,0 +1,51 @@
+"""What the components of one coordinator incarnation share."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Callable, Mapping
+
+from contracts.kafka_topics import parse_topic_properties
+from contracts.ordering import TopicPartitioner
+from contracts.record_sizes import LARGEST_RECORD_BYTES
+from coordinator.config import CoordinatorConfig
+from coordinator.logs import Logs
+from coordinator.services import Services
+from kafkaio.appender import Appender
+from kafkaio.destinations import Destinations
+from kafkaio.ordering import read_rules
+from telemetry.counters import Counters
+
+
+class CoordinatorContext:
+    """Create it in the event loop."""
+
+    def __init__(
+        self,
+        config: CoordinatorConfig,
+        partitions: Mapping[str, int],
+        on_fatal: Callable[[Exception], None] | None = None,
+        *,
+        has_edge: bool,
+    ) -> None:
+        """Connect to Kafka; raises `KafkaNotReadyError`."""
+        self.config, self.counters = config, Counters()
+        self.node, self.kafka, self.topics = config.node, config.connection, config.topics
+        self.has_edge = has_edge
+        """Whether an edge in this process shares the node id and the counters, and reads the node's downlinks."""
+        self.partitions = partitions
+        """Partition counts by Kafka topic."""
+        self.partitioner = TopicPartitioner(
+            read_rules(self.kafka, self.topics), partitions[self.topics.publishes]
+        )
+        self.me = (self.node, uuid.uuid4().hex)
+        """The node id and the incarnation."""
+        self.member = ":".join(self.me)
+        """The client id in consumer groups."""
+        self.session_timeout_ms = round(config.session_timeout * 1_000)
+        self.application_properties = parse_topic_properties(config.application_topic_properties)
+        # Whatever its own packet limit, it copies messages that other nodes have accepted.
+        self.appender = Appender(self.kafka, on_fatal, LARGEST_RECORD_BYTES)
+        self.destinations = Destinations(self.kafka)
+        self.logs = Logs(self.topics, partitions[self.topics.subscriptions], self.appender)
+        self.services = Services()

@@ -1,0 +1,77 @@
+"""The link of an edge in the coordinator's own process: direct calls, with no encoding and no Kafka hop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from contracts.link.messages import AnswerT, Event, EventT, Query, Request
+from contracts.link.port import Done, InboundMessage, Log
+from coordinator.context import CoordinatorContext
+from coordinator.services import Peer
+
+
+class LocalLink:
+    """Implements `contracts.link.port.Link`."""
+
+    is_remote = False
+
+    def __init__(self, context: CoordinatorContext, publish: Callable[[InboundMessage], None]) -> None:
+        self._publish = publish
+        self._logs, self._services, self._appender = context.logs, context.services, context.appender
+        self._loop = asyncio.get_running_loop()
+        self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
+        self._peer = Peer(*context.me, is_remote=False, emit=self._emit)
+        self._services.open(self._peer)
+
+    @property
+    def pending(self) -> int:
+        """See `Link`."""
+        return self._appender.pending
+
+    @property
+    def stalled_for(self) -> float:
+        """See `Link`."""
+        return self._appender.stalled_for
+
+    def publish(self, message: InboundMessage) -> None:
+        """See `Link`."""
+        self._publish(message)
+
+    def append(
+        self,
+        log: Log,
+        key: bytes,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes]] = (),
+        done: Done | None = None,
+        *,
+        connection_id: str = "",  # noqa: ARG002 - only remote edges are fenced
+    ) -> None:
+        """See `Link`."""
+        self._logs.append(log, key, value, headers, done)
+
+    def send(self, request: Request) -> None:
+        """See `Link`."""
+        self._services.dispatch(self._peer, request, self._emit)
+
+    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+        """See `Link`."""
+
+        def answer(event: Any) -> None:
+            self._loop.call_soon(answered, event)
+
+        self._services.dispatch(self._peer, query, answer)
+
+    def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
+        """See `Link`."""
+        self._listeners[kind].append(listener)
+
+    def _emit(self, event: Event) -> None:
+        self._loop.call_soon(self._deliver, event)
+
+    def _deliver(self, event: Event) -> None:
+        for listener in self._listeners[type(event)]:
+            listener(event)

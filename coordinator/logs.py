@@ -1,0 +1,71 @@
+"""Maps the logs that edges contribute to onto Kafka topics, and appends to them from the event loop."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+
+from contracts import subscription_record
+from contracts.kafka_topics import KafkaTopics, subscription_partition
+from contracts.link.port import BEST_EFFORT, Done, Log, Result
+from contracts.ordering import BY_RECORD_KEY
+from kafkaio import KafkaError, KafkaException, Message
+from kafkaio.appender import Appender
+from kafkaio.records import position_of
+
+logger = logging.getLogger(__name__)
+
+
+class Logs:
+    """The destinations of `Link.append`."""
+
+    def __init__(self, topics: KafkaTopics, subscription_partitions: int, appender: Appender) -> None:
+        self._subscription_partitions = subscription_partitions
+        self._appender = appender
+        self._topics = {
+            Log.SESSION_EVENTS: topics.session_requests,
+            Log.SUBSCRIPTIONS: topics.subscriptions,
+            Log.ACKNOWLEDGEMENTS: topics.persisted,
+            Log.RETURNED_SHARES: topics.shares,
+            Log.COMMAND_ANSWERS: topics.command_answers,
+            Log.STATES: topics.states,
+            Log.HISTORY: topics.historical,
+            Log.TRACE_STEPS: topics.trace_steps,
+        }
+
+    def destination(self, log: Log, key: bytes) -> tuple[str, int]:
+        """A record's topic and partition. Any thread may call it."""
+        if log is not Log.SUBSCRIPTIONS:
+            return self._topics[log], BY_RECORD_KEY
+        _, filter = subscription_record.decode_key(key)
+        return self._topics[log], subscription_partition(filter, self._subscription_partitions)
+
+    def append(
+        self,
+        log: Log,
+        key: bytes,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes]] = (),
+        done: Done | None = None,
+    ) -> None:
+        """See `Link.append`. A rejection is logged."""
+        topic, partition = self.destination(log, key)
+        if log in BEST_EFFORT:
+            with suppress(BufferError, KafkaException):
+                self._appender.append(topic, value, key, list(headers), partial(report, None), partition)
+        else:
+            self._appender.enqueue(topic, value, key, list(headers), partial(report, done), partition)
+
+
+def report(done: Done | None, error: KafkaError | None, message: Message) -> None:
+    """Turn a delivery report into a `Result`."""
+    if error is not None:
+        logger.warning("Kafka rejected a record for %s: %s", message.topic(), error.str())
+    if done is None:
+        return
+    if error is not None:
+        done(Result(error.str()))
+    else:  # a retry that Kafka recognized as a duplicate has no offset
+        done(Result() if message.offset() is None else Result(None, *position_of(message)))

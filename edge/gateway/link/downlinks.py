@@ -1,0 +1,43 @@
+"""Reads several of the node's own topics over one consumer."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from itertools import groupby
+from typing import Any
+
+from kafkaio import Kafka, Message, TopicPartition
+from kafkaio.batches import Batch
+from kafkaio.reader import Change, LogReader
+
+
+class Downlinks:
+    """Passes each topic's records to the component that follows it."""
+
+    def __init__(
+        self, kafka: Kafka, name: str, starts: Mapping[str, int], overrides: Mapping[str, Any] | None = None
+    ) -> None:
+        """Args: `starts` has each topic's end at startup; earlier records were meant for an earlier incarnation."""
+        self._starts = starts
+        self._takers: dict[str | None, Callable[[list[Message]], None]] = {}
+        self._reader = LogReader(
+            kafka, name, self._take, loop=asyncio.get_running_loop(), overrides=overrides
+        )
+
+    def follow(self, topic: str, take: Callable[[list[Message]], None]) -> None:
+        """Call `take` in the event loop with the records of a topic. An exception in it ends the process (I16)."""
+        self._takers[topic] = take
+        self._reader.change(Change.ADD, TopicPartition(topic, 0, self._starts[topic]))
+
+    def start(self) -> None:
+        """Start reading."""
+        self._reader.start()
+
+    def stop(self) -> None:
+        """Stop reading. Blocks."""
+        self._reader.stop()
+
+    def _take(self, batch: Batch) -> None:
+        for topic, records in groupby(batch.records, Message.topic):
+            self._takers[topic](list(records))
