@@ -20,7 +20,7 @@ from contracts.publish_record import PublishRecord
 from contracts.routed_record import Route
 from contracts.shared_record import RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
-from edge.gateway.delivery.outgoing import outgoing_message
+from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.returning import SharedRecord
 from edge.gateway.monitoring.tracing.tracer import Tracer
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
