@@ -25,6 +25,7 @@ RESPONSE_TOPIC = "response-topic"
 CORRELATION_DATA = "correlation-data"
 USER_PROPERTY = "user-property:"
 PACKET_ID = "packet-id"
+TRACE = "trace"
 ROUTES = "routes"
 
 ID = "id"

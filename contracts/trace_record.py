@@ -17,6 +17,8 @@ from contracts.topics import matches, validate_filter
 
 LONGEST_SECONDS = 3_600
 """A trace ends by itself after an hour, as its records do."""
+MAX_TRACES = 16
+"""Active at a time; nodes ignore further ones."""
 _HIGHEST_MS = 1 << 53
 
 

@@ -1,87 +1,114 @@
-"""What a gateway counts, over its life."""
+"""A node's counters. The field names are public: they appear in `$SYS` topics, status records and history."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+
+_DROPPED = (
+    "dropped_publishes",
+    "refused_publishes",
+    "forbidden_publishes",
+    "publishes_over_rate",
+    "dropped_slow",
+    "dropped_over_rate",
+    "dropped_large",
+    "dropped_expired",
+)
 
 
 @dataclass(slots=True)
 class Counters:
-    """Plain numbers; each is written by one thread, the event loop's but where told otherwise."""
+    """Totals since the process started. Each has one writer: the event loop, or its component's thread."""
 
     connections: int = 0
-    """TCP connections accepted, and past TLS and proxies' headers where there are any."""
+    """TCP connections accepted, after any TLS handshake and PROXY header."""
     connections_over_limit: int = 0
-    """TCP connections closed at once since their listener had as many as it may."""
+    """TCP connections closed because their listener was full."""
     connections_over_rate: int = 0
-    """TCP connections closed at once since their address had opened as many as it may in a time."""
+    """TCP connections closed because their address exceeded its connection rate."""
     failed_handshakes: int = 0
-    """TCP connections that ended before MQTT: no TLS, no certificate, no PROXY header, or not in time."""
+    """TCP connections whose TLS handshake or PROXY header failed or timed out."""
     connects: int = 0
     """MQTT connections accepted."""
     refused: int = 0
-    """CONNECTs refused."""
+    """CONNECTs rejected."""
     unauthorized: int = 0
-    """Of these, since the client is blocked, or has not proven in time who it is."""
+    """Of these, clients that are blocked or did not authenticate in time."""
     takeovers: int = 0
     """Connections ended by a newer one of the same client."""
     protocol_errors: int = 0
-    """Connections ended for a breach of the protocol."""
+    """Connections ended for a protocol violation."""
     publishes: int = 0
-    """PUBLISH packets taken from clients."""
+    """PUBLISH packets received."""
     durable: int = 0
     """QoS 1 and 2 publishes acknowledged by Kafka."""
     refused_publishes: int = 0
-    """Publishes that Kafka can't take, or that are not the text that they say they are, refused to their publisher."""
+    """Publishes rejected by Kafka, or for an invalid payload format."""
     forbidden_publishes: int = 0
-    """Publishes on topics that clients may not publish to, refused or dropped."""
+    """Publishes to reserved topics."""
     unauthorized_publishes: int = 0
-    """Publishes that their clients' rules do not allow, refused or dropped."""
+    """Publishes denied by authorization rules."""
     publishes_over_rate: int = 0
-    """Publishes above their client's rate, or that of all clients, refused or dropped."""
+    """Publishes above the client's or the total rate limit."""
     delayed_accepted: int = 0
-    """Publishes taken that are to be published later."""
+    """Delayed publishes accepted."""
     delayed_refused: int = 0
-    """The same refused or dropped: the interval or the topic is invalid, or too many wait."""
+    """Delayed publishes with an invalid interval or topic, or above the quota."""
     delayed_published: int = 0
-    """Delayed messages that this gateway published when they were due; its thread counts these."""
+    """Delayed messages published when due."""
     dropped_publishes: int = 0
     """QoS 0 publishes dropped while Kafka stalled."""
     routed_records: int = 0
     """Records read from this node's downlink."""
     repeated_records: int = 0
-    """Of these, dropped as repeats."""
+    """Of these, duplicates."""
     unwanted_records: int = 0
-    """Of these, dropped since no client here holds their filter any more."""
+    """Of these, records whose filter has no local subscriber any more."""
     shared_deliveries: int = 0
-    """Messages for share groups that this gateway, as their dispatcher, gave to a member; its thread counts these."""
+    """Shared-subscription messages dispatched to a member."""
     shared_parked: int = 0
-    """Of its groups', parked until a member is back."""
+    """Those parked until a member reconnects."""
     shared_dropped: int = 0
-    """Of its groups', dropped for lack of a member that can be reached."""
+    """Those dropped because no member was reachable."""
     shared_returned: int = 0
-    """Messages for a member of a share group that was gone from here, given back to the group."""
+    """Those returned to the group because their member had left this node."""
     application_shared_deliveries: int = 0
-    """Messages for share groups of persistent APPLICATIONs that this gateway gave to one of those that are here."""
+    """Those dispatched to a persistent APPLICATION."""
     poison_records: int = 0
-    """Records read from Kafka that are not of the documented form, skipped."""
+    """Malformed Kafka records, skipped."""
     deliveries: int = 0
-    """Messages sent, or queued, to clients."""
+    """Messages sent to clients, or queued for them."""
     retained_copies: int = 0
-    """Retained messages sent to new subscriptions, or kept for sessions that outlive their connections."""
+    """Retained messages sent to new subscriptions, or queued for persistent sessions."""
     retained_put_right: int = 0
-    """Retained messages appended once more, since an older one came to stand behind them."""
+    """Retained messages appended again because an older one was written after them."""
     dropped_slow: int = 0
-    """QoS 0 deliveries dropped since the client's socket takes no more."""
+    """QoS 0 deliveries dropped because the client's socket was full."""
     dropped_over_rate: int = 0
-    """QoS 0 deliveries dropped since they were above their client's rate, or that of all clients."""
+    """QoS 0 deliveries above the client's or the total rate limit."""
     dropped_large: int = 0
-    """Deliveries dropped as larger than the client's Maximum Packet Size."""
+    """Deliveries larger than the client's Maximum Packet Size."""
     dropped_expired: int = 0
-    """Deliveries dropped since their Message Expiry Interval had passed."""
+    """Deliveries whose Message Expiry Interval had passed."""
     disconnected_slow: int = 0
-    """Clients disconnected since more QoS 1 and 2 messages waited for them than the limit."""
+    """Clients disconnected because their queue of QoS 1 and 2 messages overflowed."""
+    uplink_records: int = 0
+    """Records read from the uplinks of remote edges."""
+    inbox_records: int = 0
+    """Records read from `tbmq.msg.inbox`."""
+    intake_rejected_records: int = 0
+    """Invalid uplink and inbox records, skipped."""
+    fenced_connections: int = 0
+    """Connections that lost their session because their edge did not release it in time."""
+    expired_leases: int = 0
+    """Edges declared lost because their lease expired."""
 
     def as_dict(self) -> dict[str, int]:
-        """All numbers by name."""
+        """All counters by name."""
         return asdict(self)
+
+
+def dropped(counters: Mapping[str, int]) -> int:
+    """The messages dropped or rejected in either direction."""
+    return sum(counters[name] for name in _DROPPED)

@@ -1,0 +1,58 @@
+"""Starts and ends traces on the coordinator's events, and writes their steps."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Any
+
+from contracts import trace_record
+from contracts.kafka_topics import KafkaTopics
+from contracts.link.monitoring import TraceSwitched
+from contracts.link.port import Link, Log
+from contracts.trace_record import MAX_TRACES, TraceSwitch
+from edge.gateway.tracing.tracer import Tracer
+
+log = logging.getLogger(__name__)
+
+
+class Tracing:
+    """An edge's active traces. Each expires here, even if its end never arrives."""
+
+    def __init__(self, node: str, topics: KafkaTopics, link: Link) -> None:
+        self.active: Tracer | None = None
+        """The tracer, while there is a trace."""
+        self._key, self._link = node.encode(), link
+        self._tracer = Tracer(node, topics, self._write, is_remote=link.is_remote)
+        self._traces: dict[str, tuple[TraceSwitch, asyncio.TimerHandle]] = {}
+        link.listen(TraceSwitched, self._switch)
+
+    def stop(self) -> None:
+        """End all traces."""
+        for trace in list(self._traces):
+            self._end(trace)
+
+    def _switch(self, event: TraceSwitched) -> None:
+        trace = event.switch.trace
+        self._end(trace)
+        if event.seconds <= 0:
+            return
+        if len(self._traces) >= MAX_TRACES:
+            log.warning("Ignoring trace %r: %d traces are active; end one first", trace, MAX_TRACES)
+            return
+        expiry = asyncio.get_running_loop().call_later(event.seconds, self._end, trace)
+        self._traces[trace] = event.switch, expiry
+        self._update()
+
+    def _end(self, trace: str) -> None:
+        if trace in self._traces:
+            _, expiry = self._traces.pop(trace)
+            expiry.cancel()
+            self._update()
+
+    def _update(self) -> None:
+        self._tracer.select([switch for switch, _ in self._traces.values()])
+        self.active = self._tracer if self._traces else None
+
+    def _write(self, step: dict[str, Any]) -> None:
+        self._link.append(Log.TRACE_STEPS, self._key, trace_record.encode_step(step))
