@@ -13,7 +13,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from contracts.headers import Headers
-from edge.gateway.listeners.peer_chain import peer_chain
+from edge.gateway.connections.peer_chain import peer_chain
+from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
+from edge.gateway.connections.session_handle import SessionHandle
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -35,11 +37,8 @@ from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 
 if TYPE_CHECKING:
-    from edge.gateway.connections.session_handle import SessionHandle
-    from edge.gateway.limits.outflow import Outflow
-    from edge.gateway.limits.rate import Rate
-    from edge.gateway.monitoring.tracing.tracer import Tracer
-    from edge.gateway.publish.ingress import Held
+    from edge.gateway.tracing.tracer import Tracer
+    from edge.gateway.tracing.tracing import Tracing
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions
 
@@ -138,12 +137,14 @@ class Connection(asyncio.Protocol):
         "_outbox",
         "_stall_timer",
         "_timer",
+        "_tracing",
         "_transport",
         "_undecoded_bytes",
         "authentication_data",
         "client_id",
         "client_type",
         "core",
+        "handle",
         "headers",
         "held_bytes",
         "incoming",
@@ -158,16 +159,21 @@ class Connection(asyncio.Protocol):
         "origin",
         "outflow",
         "permissions",
-        "handle",
         "settled",
-        "tracer",
         "unconfirmed",
         "user_name",
         "wants_more",
         "will",
-    )  # fmt: skip
+    )
 
-    def __init__(self, handler: Handler, limits: ServerLimits, outbox: Outbox, max_unsent_bytes: int) -> None:
+    def __init__(
+        self,
+        handler: Handler,
+        limits: ServerLimits,
+        outbox: Outbox,
+        max_unsent_bytes: int,
+        tracing: Tracing | None = None,
+    ) -> None:
         self._loop = asyncio.get_running_loop()
         self.core = OrderedServerConnection(limits, self._loop.time())
         self.client_id = ""
@@ -175,7 +181,7 @@ class Connection(asyncio.Protocol):
         """The headers that all its publish records begin with."""
         self.held_bytes = 0
         """Bytes of its publishes that wait for Kafka."""
-        self.unconfirmed: deque[Held] = deque()
+        self.unconfirmed: deque[Any] = deque()
         """Its QoS 1 and 2 publishes that wait for their acknowledgement, in order."""
         self.is_paused = False
         """Whether reading from its socket is held back."""
@@ -191,9 +197,9 @@ class Connection(asyncio.Protocol):
         """DEVICE or APPLICATION, as it has proven; None where nobody asked for proof."""
         self.permissions: Permissions | None = None
         """What it may publish and subscribe to; None: everything."""
-        self.incoming: tuple[Rate, ...] = ()
+        self.incoming: tuple[RateLimit, ...] = ()
         """What its publishes are held to."""
-        self.outflow: Outflow | None = None
+        self.outflow: DeliveryLimit | None = None
         """What its deliveries are held to; None: nothing."""
         self.authentication_data: bytes | None = None
         """For its CONNACK, once it has proven by enhanced authentication who it is."""
@@ -212,12 +218,11 @@ class Connection(asyncio.Protocol):
         """Called when the window or the socket may take more again; there while something waits for that."""
         self.origin: tuple[str, int] | None = None
         """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
-        self.tracer: Tracer | None = None
-        """There while a trace is on."""
         self.left: Callable[[Connection], None] | None = None
         """Called when its socket is gone, for who counts sockets."""
         self._handler = handler
         self._outbox = outbox
+        self._tracing = tracing
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._dirty = False
@@ -476,6 +481,16 @@ class Connection(asyncio.Protocol):
             transport.resume_reading()
         elif not is_wanted and transport.is_reading():
             transport.pause_reading()
+
+    @property
+    def id(self) -> str:
+        """The connection id; empty until it asks for a session."""
+        return "" if self.handle is None else self.handle.id
+
+    @property
+    def tracer(self) -> Tracer | None:
+        """The node's tracer while a trace is active."""
+        return None if self._tracing is None else self._tracing.active
 
     @property
     def peer(self) -> str:

@@ -1,53 +1,43 @@
-"""Which clients' records are on their way into a log, and who waits until they are there.
-
-In the subscription log, what depends on where a client's subscriptions lead waits. A client that comes back to another
-gateway is told so only when all publishes from then on find it there (I2); and a gateway says that a connection has
-ended only when nothing more comes of it, which could stand behind what the client's next gateway writes.
-"""
+"""Counts each client's records in flight, so that a CONNACK or a connection's end can wait for them."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
 
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Durable
+from contracts.link.port import Done, Result
 
 
 class PendingRecords:
-    """Counts them by client id; those that Kafka has refused are under way no more."""
+    """A record is pending until it is durable or rejected."""
 
     def __init__(self) -> None:
         self._count: Counter[str] = Counter()
         self._waiting: dict[str, list[Callable[[], None]]] = {}
 
-    def begin(self, client_id: str, durable: Durable) -> Durable:
-        """A record of a client is about to be appended.
-
-        Returns:
-            What to be called back by, in place of `durable`, which is called first.
-        """
+    def begin(self, client_id: str, done: Done) -> Done:
+        """Count a record. Returns the callback to append it with, which calls `done` first."""
         self.add(client_id)
 
-        def under_way_no_more(error: KafkaError | None, message: Message) -> None:
-            durable(error, message)
+        def settle(result: Result) -> None:
+            done(result)
             self.done(client_id)
 
-        return under_way_no_more
+        return settle
 
     def add(self, client_id: str) -> None:
-        """One more is to be appended; `done` follows."""
+        """Count a record; `done` must follow."""
         self._count[client_id] += 1
 
     def when_none(self, client_id: str, settled: Callable[[], None]) -> None:
-        """Call back, once, when no record of a client is under way; at once if none is."""
+        """Call back once the client has no pending record, which may be now."""
         if client_id in self._count:
             self._waiting.setdefault(client_id, []).append(settled)
         else:
             settled()
 
     def done(self, client_id: str, count: int = 1) -> None:
-        """So many of a client are under way no more."""
+        """Settle records that `add` has counted."""
         self._count[client_id] -= count
         if not self._count[client_id]:
             del self._count[client_id]

@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from edge.gateway.connections.rate_limits import RateLimit
+
 _FORM = re.compile(r"(\d{1,9}):(\d{1,9})", re.ASCII)
 _GRAIN = 1e-6  # seconds; sums of floats are finer by far, and no clock here tells less
 
@@ -77,7 +79,7 @@ class Rate:
         return max(at - now - slack for at, (_, slack) in zip(self._whole_at, self._steps, strict=True))
 
 
-def take(rates: Iterable[Rate], now: float) -> bool:
+def take(rates: Iterable[RateLimit], now: float) -> bool:
     """Spend one of each of these rates, if all of them allow it; else of none."""
     for rate in rates:
         if not rate.allows(now):

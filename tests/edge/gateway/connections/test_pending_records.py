@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import cast
-
 import pytest
-from confluent_kafka import KafkaError, Message
 
+from contracts.link.port import FENCED, Result
 from edge.gateway.connections.pending_records import PendingRecords
-from kafkaio.appender import Durable
 
 
 class Setting:
@@ -18,15 +15,15 @@ class Setting:
         self.under_way = PendingRecords()
         self.heard: list[str] = []
 
-    def begin(self, client_id: str) -> Durable:
+    def begin(self, client_id: str):
         return self.under_way.begin(client_id, lambda *_: self.heard.append(f"{client_id}'s record"))
 
     def wait(self, client_id: str, name: str = "settled") -> None:
         self.under_way.when_none(client_id, lambda: self.heard.append(name))
 
 
-def finish(durable: Durable, error: KafkaError | None = None) -> None:
-    durable(error, cast(Message, None))
+def finish(done, error=None):
+    done(Result(error))
 
 
 def test_nobody_waits_for_nothing() -> None:
@@ -35,8 +32,8 @@ def test_nobody_waits_for_nothing() -> None:
     assert setting.heard == ["settled"]
 
 
-@pytest.mark.parametrize("error", [None, KafkaError(KafkaError._MSG_TIMED_OUT)], ids=str)
-def test_the_last_record_wakes_all_who_wait_once(error: KafkaError | None) -> None:
+@pytest.mark.parametrize("error", [None, FENCED.error], ids=str)
+def test_the_last_record_wakes_all_who_wait_once(error) -> None:
     setting = Setting()
     records = [setting.begin("c"), setting.begin("c")]
     setting.wait("c", "first")
@@ -61,7 +58,7 @@ def test_clients_do_not_wait_for_one_another() -> None:
 def test_what_is_begun_by_who_was_woken_is_waited_for_anew() -> None:
     setting = Setting()
     first = setting.begin("c")
-    later: list[Durable] = []
+    later = []
 
     def go_on() -> None:
         later.append(setting.begin("c"))
