@@ -1,0 +1,25 @@
+"""The names of the coordinators' consumer groups. Each topic prefix has its own."""
+
+from __future__ import annotations
+
+from contracts.kafka_topics import DEFAULT_PREFIX
+
+
+def group_name(role: str, prefix: str) -> str:
+    """The group of one role."""
+    return f"sluicemq-{role}" if prefix == DEFAULT_PREFIX else f"sluicemq-{role}-{prefix}"
+
+
+def sessions_group(prefix: str) -> str:
+    """The session owners. Membership is also a coordinator's sign of life."""
+    return group_name("sessions", prefix)
+
+
+def shares_group(prefix: str) -> str:
+    """The share dispatchers."""
+    return group_name("shares", prefix)
+
+
+def schedulers_group(prefix: str) -> str:
+    """The schedulers of delayed messages."""
+    return group_name("delayed", prefix)
