@@ -7,13 +7,14 @@ from collections.abc import Callable, Mapping
 
 from contracts.kafka_topics import parse_topic_properties
 from contracts.ordering import TopicPartitioner
-from contracts.record_sizes import LARGEST_RECORD_BYTES
+from contracts.record_sizes import LARGEST_RECORD_BYTES, RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
 from coordinator.services import Services
 from kafkaio.appender import Appender
 from kafkaio.destinations import Destinations
 from kafkaio.ordering import read_rules
+from kafkaio.topics import topic_setting
 from telemetry.counters import Counters
 
 
@@ -38,6 +39,9 @@ class CoordinatorContext:
         self.partitioner = TopicPartitioner(
             read_rules(self.kafka, self.topics), partitions[self.topics.publishes]
         )
+        limits = topic_setting(self.kafka, [self.topics.publishes], RECORD_LIMIT)
+        self.max_packet_size = packet_limit(int(limits.get(self.topics.publishes, 0)))
+        """The largest packet that the topics allowed at startup."""
         self.me = (self.node, uuid.uuid4().hex)
         """The node id and the incarnation."""
         self.member = ":".join(self.me)

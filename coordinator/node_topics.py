@@ -12,4 +12,4 @@ from contracts.kafka_topics import KafkaTopic, KafkaTopics
 def node_topic(topics: KafkaTopics, node: str, name_of: Callable[[KafkaTopics, str], str]) -> KafkaTopic:
     """One of a node's topics, selected by the method that names it, such as `KafkaTopics.disconnects`."""
     name = name_of(topics, node)
-    return next(topic for topic in topics.of_node(node) if topic.name == name)
+    return next(topic for topic in topics.of_edge(node) if topic.name == name)

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 
-from confluent_kafka import KafkaError, Message, Producer
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from kafkaio.clients import new_producer
+from kafkaio.connection import Kafka
 from kafkaio.errors import KafkaNotReadyError
 
 RecordHeaders = Iterable[tuple[str, bytes | None]]
 OnDelivery = Callable[[KafkaError | None, Message], None]
 
 _POLL = 0.1  # seconds
+_DURABLE = 10.0  # seconds for a batch to be acknowledged
 
 
 def produce_blocking(
@@ -44,3 +49,41 @@ def produce_blocking(
                     f"Cannot write to {topic}: the producer's queue stays full"
                 ) from None
             producer.poll(_POLL)
+
+
+class BatchWriter:
+    """Writes batches that must be durable before a transaction commits, but cannot be part of it."""
+
+    def __init__(self, kafka: Kafka) -> None:
+        self._kafka = kafka
+        self._producer: Producer | None = None
+
+    def connect(self, topics: Iterable[str]) -> None:
+        """Look up these topics now, so that the first batch need not."""
+        with suppress(KafkaException):
+            self._producer = new_producer(self._kafka)
+            for topic in topics:
+                self._producer.list_topics(topic, timeout=_DURABLE)
+
+    @contextmanager
+    def batch(self) -> Iterator[Callable[..., None]]:
+        """Yield `produce_blocking` with its producer bound, then wait for all delivery reports.
+
+        Raises:
+            KafkaException, KafkaNotReadyError: Kafka did not acknowledge the records in time.
+        """
+        if self._producer is None:
+            self._producer = new_producer(self._kafka)
+        try:
+            yield partial(produce_blocking, self._producer)
+            if left := self._producer.flush(_DURABLE):
+                raise KafkaNotReadyError(f"Kafka did not acknowledge {left} records within {_DURABLE:.0f} s")
+        except BaseException:
+            self.close()  # otherwise they could be written later, when they may be wrong
+            raise
+
+    def close(self) -> None:
+        """Disconnect, dropping what is not durable."""
+        if self._producer is not None:
+            self._producer.purge(blocking=False)
+            self._producer = None

@@ -30,6 +30,8 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True)
     connection_id: _Name = ""
     wants_result: bool = False
     """Whether the edge waits for `Committed`. If not, it may have acknowledged the record already."""
+    exchange: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
+    """See `InboundMessage.exchange`."""
 
     def header(self) -> tuple[str, bytes]:
         """The Kafka header."""

@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 
 from contracts.errors import RecordError
-from contracts.link.messages import Event, Request
+from contracts.link.messages import Event, Query, Request
 from contracts.link.port import Result
 
 
@@ -32,6 +32,28 @@ class Serving(Event, frozen=True):
     """A coordinator has begun to serve the edge; the envelope has the new epoch."""
 
     coordinator: str
+
+
+class ClusterInfo(Event, frozen=True):
+    """What an edge has to know before it accepts clients."""
+
+    has_store: bool
+    max_packet_size: int
+    """The largest packet that the cluster's topics allow."""
+    is_node_id_taken: bool
+    """Whether a gateway or coordinator has the edge's node id."""
+
+
+class DescribeCluster(Query[ClusterInfo], frozen=True):
+    """An edge's first query."""
+
+
+class LeaseRenewed(Event, frozen=True):
+    """Shows that the link works in both directions."""
+
+
+class Heartbeat(Query[LeaseRenewed], frozen=True):
+    """Renews the lease, as every uplink record does."""
 
 
 class LeaseExpired(Event, frozen=True):

@@ -122,7 +122,7 @@ def test_a_dry_run_reports_widened_rights_and_stores_nothing(admin):
 def test_an_unreadable_import_names_the_cause(admin):
     for content, status, cause in (
         ("Name\nü".encode("latin-1"), 422, "not UTF-8 at line 2"),
-        (b"", 422, "name"),
+        (b"", 422, "no header"),
         (b"a" * ((16 << 20) + 1), 413, "16 MiB"),
     ):
         answer = admin.post("/credentials/import", content=content)

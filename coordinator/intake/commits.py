@@ -1,0 +1,83 @@
+"""Writes a batch's effects, the edges' results and the new positions in one transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from contracts import session_event
+from contracts.link.envelope import wrap
+from contracts.link.leases import Committed, encode_edge
+from coordinator.context import CoordinatorContext
+from coordinator.intake.partition import IntakePartition
+from coordinator.intake.sources import Effects, Source, Uplink
+from coordinator.logs import report
+from coordinator.publishing.batch_publisher import BatchPublisher
+from kafkaio import TopicPartition
+from kafkaio.groups.role import GroupBatch
+from kafkaio.producing import BatchWriter
+from kafkaio.transactions import Transaction
+
+
+class Commits:
+    """For the intake's thread."""
+
+    def __init__(self, context: CoordinatorContext, publisher: BatchPublisher) -> None:
+        self._topics, self._logs, self._publisher = context.topics, context.logs, publisher
+        self._plain = BatchWriter(context.kafka)
+
+    def commit(self, batch: GroupBatch[IntakePartition], decided: Mapping[Source, Effects]) -> None:
+        """Raises `KafkaException` or `KafkaNotReadyError` if the outcome is unknown; reload the partitions then."""
+        if any(effects.subscriptions for effects in decided.values()):
+            self._write_subscriptions(decided)
+        # Committing these offsets also fences a coordinator that has lost the partitions.
+        offsets = [
+            TopicPartition(self._topics.inbox, number, state.next_offset)
+            for number, state in batch.states.items()
+        ]
+        with batch.transaction(min(batch.states), offsets) as transaction:
+            # Before the other records: the end of a connection must follow its QoS 2 exchanges.
+            self._publisher.write(
+                transaction, [one for effects in decided.values() for one in effects.publishes]
+            )
+            for source, effects in decided.items():
+                if isinstance(source, Uplink):
+                    self._write_uplink(transaction, source, effects)
+
+    def close(self) -> None:
+        """Disconnect."""
+        self._plain.close()
+
+    def _write_subscriptions(self, decided: Mapping[Source, Effects]) -> None:
+        """Outside the transaction, which would hold up every node's barrier. Repeating them is harmless."""
+        with self._plain.batch() as produce:
+            for effects in decided.values():
+                for sequence, record in effects.subscriptions:
+                    done = (
+                        partial(effects.results.__setitem__, sequence)
+                        if sequence in effects.results
+                        else None
+                    )
+                    topic, partition = self._logs.destination(record.log, record.key)
+                    produce(
+                        topic,
+                        record.value,
+                        record.key,
+                        partition=partition,
+                        on_delivery=partial(report, done),
+                    )
+
+    def _write_uplink(self, transaction: Transaction, uplink: Uplink, effects: Effects) -> None:
+        topics, node, state = self._topics, uplink.node, uplink.state
+        for record in effects.records:
+            topic, partition = self._logs.destination(record.log, record.key)
+            transaction.produce(topic, record.value, record.key, record.headers, partition)
+        for wanted in effects.disconnects:
+            transaction.produce(
+                topics.disconnects(node), session_event.encode_disconnect(wanted), wanted.client_id.encode()
+            )
+        for event in [*effects.events, *([Committed(effects.results)] if effects.results else [])]:
+            value, headers = wrap(event, state.boot, epoch=state.epoch)
+            transaction.produce(topics.events(node), value, b"", headers, 0)
+        state.next_offset = uplink.next_offset
+        transaction.produce(topics.edges, encode_edge(state), node.encode())

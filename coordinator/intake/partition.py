@@ -1,0 +1,33 @@
+"""One partition of the intake: a partition of the inbox, and the uplinks of the edges whose ids hash to it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.link.leases import EdgeRecord, decode_edge
+from coordinator.intake.sources import Source, Uplink
+from kafkaio.groups.role import Takeover
+
+
+class IntakePartition:
+    """The inbox position is the group's offset; an uplink's is in `tbmq.sys.edges`."""
+
+    def __init__(
+        self, takeover: Takeover, topics: KafkaTopics, new_uplink: Callable[[str, EdgeRecord], Uplink]
+    ) -> None:
+        """Load the state. An unreadable record fails the load, because skipping it would replay a whole uplink."""
+        start = takeover.resume_offset(takeover.committed.offset, may_replay=True)
+        self.inbox = Source(topics.inbox, takeover.partition, start)
+        self.uplinks: dict[str, Uplink] = {}
+        self.discovered: frozenset[str] = frozenset()
+        """The nodes that have been considered for `uplinks`."""
+        for record in takeover.latest(topics.edges):
+            if (value := record.value()) is not None:
+                node = (record.key() or b"").decode()
+                self.uplinks[node] = new_uplink(node, decode_edge(value))
+
+    @property
+    def next_offset(self) -> int:
+        """See `PartitionState`."""
+        return self.inbox.next_offset

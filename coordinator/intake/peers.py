@@ -1,0 +1,75 @@
+"""The event loop's half of the intake: passes remote edges' requests to the services, and sends what these emit."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from functools import partial
+
+from contracts.errors import ContractError
+from contracts.link.envelope import wrap
+from contracts.link.leases import LeaseExpired
+from contracts.link.messages import Event
+from coordinator.context import CoordinatorContext
+from coordinator.intake.sources import Effects, Source, Uplink
+from coordinator.logs import report
+from coordinator.services import Peer
+
+log = logging.getLogger(__name__)
+
+Epochs = Mapping[str, tuple[str, int]]
+"""The incarnation and epoch of each edge that this coordinator serves."""
+
+
+class RemotePeers:
+    """Use it in the event loop."""
+
+    def __init__(self, context: CoordinatorContext) -> None:
+        self._context, self._services, self._counters = context, context.services, context.counters
+        self._epochs: Epochs = {}
+
+    def update(self, epochs: Epochs, committed: Mapping[Source, Effects]) -> None:
+        """Open and close peers, then handle what a batch has left for the event loop."""
+        before, self._epochs = self._epochs, epochs
+        for node, _ in before.items() - epochs.items():
+            self._services.close(node)
+        for node, epoch in epochs.items() - before.items():
+            self._services.open(
+                Peer(node, epoch[0], is_remote=True, emit=partial(self._send, node, epoch, 0))
+            )
+        for source, effects in committed.items():
+            self._counters.intake_rejected_records += effects.rejected
+            if isinstance(source, Uplink):
+                self._serve(source.node, effects)
+            else:
+                self._counters.inbox_records += effects.taken
+
+    def _serve(self, node: str, effects: Effects) -> None:
+        self._counters.uplink_records += effects.taken
+        self._counters.fenced_connections += len(effects.disconnects)
+        self._counters.expired_leases += LeaseExpired() in effects.events
+        for record in effects.reports:
+            self._context.logs.append(record.log, record.key, record.value, record.headers)
+        if (epoch := self._epochs.get(node)) is None:
+            return
+        for envelope, value in effects.requests:
+            answer = partial(self._send, node, epoch, envelope.sequence)
+            try:
+                self._services.dispatch(
+                    self._services.peers[node], self._services.decode(envelope.kind, value), answer
+                )
+            except Exception as error:  # one edge's request must not stop the others (I14)
+                self._counters.intake_rejected_records += 1
+                log.warning(
+                    "Skipped a request of edge %s: %s",
+                    node,
+                    error,
+                    exc_info=not isinstance(error, ContractError),
+                )
+
+    def _send(self, node: str, epoch: tuple[str, int], sequence: int, event: Event) -> None:
+        if self._epochs.get(node) == epoch:
+            value, headers = wrap(event, epoch[0], sequence, epoch[1])
+            self._context.appender.enqueue(
+                self._context.topics.events(node), value, b"", headers, partial(report, None), 0
+            )

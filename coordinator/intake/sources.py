@@ -1,0 +1,185 @@
+"""Decides the effects of an inbox partition's or an uplink's records. No I/O."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from contracts import session_event
+from contracts.errors import ContractError
+from contracts.link import messages
+from contracts.link.envelope import Envelope
+from contracts.link.leases import EdgeRecord, Fence, Join, LeaseExpired, Leave, Serving
+from contracts.link.messages import Event
+from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
+from contracts.session_event import ConnectionEnded, DisconnectWanted
+from contracts.wall_clock import epoch_ms
+from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
+from coordinator.publishing.batch_publisher import Prepared
+from kafkaio import Message
+
+log = logging.getLogger(__name__)
+
+MAX_FENCED = 1_000
+"""An edge that leaves more takeovers unanswered loses its lease, which keeps its record small."""
+_UNKNOWN_BOOT = "fenced"  # the owner then keeps the will, and assumes that a full window was in flight
+
+
+@dataclass
+class Effects:
+    """What one batch of one source leads to."""
+
+    publishes: list[Prepared] = field(default_factory=list)
+    records: list[LogRecord] = field(default_factory=list)
+    subscriptions: list[tuple[int, LogRecord]] = field(default_factory=list)
+    """With their sequence numbers."""
+    results: dict[int, Result] = field(default_factory=dict)
+    events: list[Event] = field(default_factory=list)
+    disconnects: list[DisconnectWanted] = field(default_factory=list)
+    reports: list[LogRecord] = field(default_factory=list)
+    """Best-effort records, written after the commit."""
+    requests: list[tuple[Envelope, bytes]] = field(default_factory=list)
+    """Handled after the commit."""
+    needs_commit: bool = False
+    """False if there were only requests: a successor that reads them again drops them by their epoch."""
+    taken: int = 0
+    rejected: int = 0
+
+
+class Source:
+    """A partition of the inbox, and the base of `Uplink`."""
+
+    def __init__(self, topic: str, partition: int, next_offset: int) -> None:
+        self.topic, self.partition, self.next_offset = topic, partition, next_offset
+        self.paused_until = 0.0
+        """By `time.monotonic`. Reading then resumes at `next_offset`."""
+
+    def read(self, record: Message, max_packet_size: int) -> Entry:
+        """Validate a record."""
+        return read_inbox(record, max_packet_size)
+
+    def apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
+        """Add the next entry's effects; `prepared` is the publisher's verdict if the entry is a message."""
+        self.next_offset = entry.offset + 1
+        effects.taken += 1
+        effects.needs_commit |= not isinstance(entry.content, bytes)
+        self._apply(entry, prepared, effects)
+
+    def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
+        self._publish(entry, prepared, effects)
+
+    def _publish(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> Result:
+        """Accept a message, or count and skip an entry that is invalid."""
+        if not isinstance(prepared, Result):
+            effects.publishes.append(prepared)
+            return Result()
+        error = (prepared.error or str(entry.content))[:200]
+        if not effects.rejected:  # one line for each batch
+            log.warning("Skipped record %d:%d of %s: %s", self.partition, entry.offset, self.topic, error)
+        effects.rejected += 1
+        return Result(error)
+
+
+class Uplink(Source):
+    """One edge's log, lease and fenced connections."""
+
+    def __init__(
+        self,
+        topic: str,
+        node: str,
+        state: EdgeRecord,
+        coordinator: str,
+        is_clean_at: Callable[[str, bytes], bool],
+    ) -> None:
+        """Args: `is_clean_at` says whether a subscription key holds a clean session's subscription on a node."""
+        super().__init__(topic, 0, state.next_offset)
+        self.node, self.state = node, state
+        self.is_announced = not state.lease_ms
+        """False while a live edge does not know that this coordinator serves it."""
+        self.heard_at = time.monotonic()
+        self._coordinator, self._is_clean_at = coordinator, is_clean_at
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether this coordinator has read nothing from the edge for a whole lease."""
+        return 0 < self.state.lease_ms < (time.monotonic() - self.heard_at) * 1_000
+
+    def read(self, record: Message, max_packet_size: int) -> Entry:
+        """See `Source`."""
+        return read_uplink(record, self.node, max_packet_size)
+
+    def announce(self, effects: Effects) -> None:
+        """Begin a new epoch."""
+        self.state.epoch += 1
+        self.is_announced = effects.needs_commit = True
+        effects.events, effects.requests = [Serving(self._coordinator)], []
+
+    def expire(self, effects: Effects) -> None:
+        """End the lease; the session owners then release the edge's sessions."""
+        log.warning("The lease of edge %s has expired", self.node)
+        self.state.lease_ms, self.state.fenced = 0, set()
+        effects.events.append(LeaseExpired())
+        effects.needs_commit = True
+
+    def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
+        _, envelope, content = entry
+        if isinstance(content, Fence):
+            self._fence(envelope.boot, content, effects)
+            return
+        if isinstance(content, Join) and envelope.boot != self.state.boot:
+            self.state = EdgeRecord(envelope.boot, content.lease_ms, self.state.epoch)
+            effects.results.clear()
+            self.announce(effects)
+        is_latest = envelope.boot == self.state.boot
+        if is_latest:
+            if envelope.sequence <= self.state.sequence:
+                return  # a producer that has lost its id may repeat records
+            self.state.sequence, self.heard_at = envelope.sequence, time.monotonic()
+        result = self._take(entry, prepared, effects, has_lease=is_latest and self.state.lease_ms > 0)
+        if is_latest and envelope.wants_result:
+            effects.results[envelope.sequence] = result
+
+    def _take(
+        self, entry: Entry, prepared: Prepared | Result, effects: Effects, *, has_lease: bool
+    ) -> Result:
+        _, envelope, content = entry
+        is_fenced = not has_lease or envelope.connection_id in self.state.fenced
+        if isinstance(content, InboundMessage | ContractError):
+            # A message that did not wait for its result may have been acknowledged, so it is never dropped.
+            return FENCED if is_fenced and envelope.wants_result else self._publish(entry, prepared, effects)
+        if isinstance(content, LogRecord):
+            self.state.fenced.discard(content.ended_connection)
+            if is_fenced and not self._passes_fence(content, has_lease=has_lease):
+                return FENCED
+            if content.log is Log.SUBSCRIPTIONS:
+                effects.subscriptions.append((envelope.sequence, content))
+            else:
+                (effects.reports if content.log in BEST_EFFORT else effects.records).append(content)
+        elif has_lease and isinstance(content, Leave):
+            self.state.lease_ms = 0
+        elif has_lease and isinstance(content, bytes) and envelope.epoch == self.state.epoch:
+            effects.requests.append((envelope, content))
+        return Result()
+
+    def _passes_fence(self, record: LogRecord, *, has_lease: bool) -> bool:
+        """Whether the record only cleans up after a superseded connection."""
+        if record.log is Log.SUBSCRIPTIONS:
+            return has_lease and record.value is None and self._is_clean_at(self.node, record.key)
+        return record.log is Log.RETURNED_SHARES
+
+    def _fence(self, boot: str, fence: Fence, effects: Effects) -> None:
+        """End a connection on the edge's behalf. All that it wrote before the fence has taken effect."""
+        state = self.state
+        if boot != state.boot or not state.lease_ms or fence.connection_id in state.fenced:
+            return
+        state.fenced.add(fence.connection_id)
+        ended = ConnectionEnded(self.node, _UNKNOWN_BOOT, fence.connection_id, None, epoch_ms())
+        effects.records.append(
+            LogRecord(Log.SESSION_EVENTS, fence.client_id.encode(), session_event.encode(ended), [])
+        )
+        effects.disconnects.append(DisconnectWanted(fence.client_id, fence.connection_id, is_lost=True))
+        effects.requests.append((Envelope(Fence.__name__, boot), messages.encode(fence)))
+        if len(state.fenced) > MAX_FENCED:
+            self.expire(effects)

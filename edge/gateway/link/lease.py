@@ -1,0 +1,66 @@
+"""A remote edge's membership of the cluster. While it holds the lease, its clients keep their sessions."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+
+from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, Join, LeaseRenewed, Leave
+from edge.gateway.link.remote import RemoteLink
+from telemetry.health import Failure
+
+log = logging.getLogger(__name__)
+
+_HEARTBEATS = 6  # per lease
+_LONGEST_INTERVAL = 10.0  # seconds between heartbeats, because they also show the link's health
+_OVERDUE = 15.0  # seconds without an answer; longer than a coordinator's failover
+
+
+class Lease:
+    """Takes, renews and returns the lease."""
+
+    def __init__(self, link: RemoteLink, seconds: float) -> None:
+        self._link, self._seconds = link, seconds
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._asked_at: float | None = None
+
+    async def acquire(self) -> ClusterInfo:
+        """Join the cluster, waiting for a coordinator for as long as it takes."""
+        self._link.send(Join(round(self._seconds * 1_000)))
+        while not self._link.served.is_set():
+            try:
+                await asyncio.wait_for(self._link.served.wait(), _OVERDUE)
+            except TimeoutError:
+                log.warning(
+                    "Waiting for a coordinator; run `sluicemq coordinator` or `sluicemq gateway` near Kafka"
+                )
+        self._beat()
+        answers: asyncio.Queue[ClusterInfo] = asyncio.Queue()
+        self._link.ask(DescribeCluster(), answers.put_nowait)
+        return await answers.get()
+
+    def release(self) -> None:
+        """Leave the cluster. It must be the incarnation's last write."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self._link.send(Leave())
+
+    def failure(self) -> Failure | None:
+        """Why the link does not work, if it does not; a `telemetry.health.Check`."""
+        asked_at = self._asked_at
+        if asked_at is None or time.monotonic() - asked_at < _OVERDUE:
+            return None
+        if self._link.stalled_for > _OVERDUE / 2:
+            return Failure("Kafka does not acknowledge the uplink; check the network")
+        return Failure("no coordinator answers; messages wait in the uplink topic")
+
+    def _beat(self) -> None:
+        self._timer = self._loop.call_later(min(self._seconds / _HEARTBEATS, _LONGEST_INTERVAL), self._beat)
+        if self._asked_at is None:
+            self._asked_at = time.monotonic()
+            self._link.ask(Heartbeat(), self._renewed)
+
+    def _renewed(self, _: LeaseRenewed) -> None:
+        self._asked_at = None

@@ -1,0 +1,128 @@
+"""The link of an edge whose coordinator is another process: it writes the uplink and reads the event topic."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from typing import Any, get_args
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.link import messages
+from contracts.link.envelope import Envelope, read_envelope
+from contracts.link.leases import Committed, Serving
+from contracts.link.messages import AnswerT, CoordinatorChanged, Event, EventT, Query, Request
+from contracts.link.port import Done, InboundMessage, Log
+from edge.gateway.link.downlinks import Downlinks
+from edge.gateway.link.uplink import UplinkWriter
+from kafkaio import Message
+from kafkaio.appender import Appender
+from kafkaio.records import record_headers
+
+logger = logging.getLogger(__name__)
+
+
+class Superseded(Event, frozen=True):
+    """Another process has joined with this node id."""
+
+
+class RemoteLink:
+    """Implements `contracts.link.port.Link`."""
+
+    is_remote = True
+
+    def __init__(
+        self, topics: KafkaTopics, node: str, boot: str, appender: Appender, control: Downlinks
+    ) -> None:
+        self.served = asyncio.Event()
+        """Set once a coordinator has answered `Join`."""
+        self._boot, self._appender = boot, appender
+        self._uplink = UplinkWriter(topics.uplink(node), boot, appender)
+        self._epoch = 0
+        self._queries: dict[int, tuple[Query[Any], Callable[[Any], None]]] = {}
+        self._kinds: dict[str, type[Event]] = {}
+        self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
+        self.listen(Committed, self._uplink.committed)
+        control.follow(topics.events(node), self._take)
+
+    @property
+    def pending(self) -> int:
+        """See `Link`."""
+        return self._appender.pending
+
+    @property
+    def stalled_for(self) -> float:
+        """See `Link`."""
+        return self._appender.stalled_for
+
+    def publish(self, message: InboundMessage) -> None:
+        """See `Link`."""
+        self._uplink.publish(message)
+
+    def append(
+        self,
+        log: Log,
+        key: bytes,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes]] = (),
+        done: Done | None = None,
+        *,
+        connection_id: str = "",
+    ) -> None:
+        """See `Link`."""
+        self._uplink.append(log, key, value, headers, done, connection_id)
+
+    def send(self, request: Request) -> None:
+        """See `Link`."""
+        self._uplink.request(request, self._epoch)
+
+    def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
+        """See `Link`."""
+        self._queries[self._uplink.request(query, self._epoch)] = query, answered
+
+    def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
+        """See `Link`."""
+        self._kinds[kind.__name__] = kind
+        self._listeners[kind].append(listener)
+
+    def _take(self, records: list[Message]) -> None:
+        for record in records:
+            try:
+                self._handle(read_envelope(record_headers(record)), record.value())
+            except Exception:  # answers run clients' packets, and one client must not end the reader (I10)
+                logger.exception("Handling record %s of %s failed", record.offset(), record.topic())
+
+    def _handle(self, envelope: Envelope, value: bytes | None) -> None:
+        is_serving = envelope.kind == Serving.__name__
+        if envelope.boot != self._boot:
+            if is_serving and self.served.is_set():
+                self._notify(Superseded())
+        elif is_serving:
+            logger.info("Coordinator %s serves this edge", messages.decode(Serving, value).coordinator)
+            self._begin_epoch(envelope.epoch)
+        elif envelope.epoch != self._epoch:
+            return  # from a coordinator that has been replaced
+        elif (asked := self._queries.pop(envelope.sequence, None)) is not None:
+            query, answered = asked
+            answered(messages.decode(_answer_type(type(query)), value))
+        elif (kind := self._kinds.get(envelope.kind)) is not None:
+            self._notify(messages.decode(kind, value))
+
+    def _begin_epoch(self, epoch: int) -> None:
+        self._epoch = epoch
+        unanswered, self._queries = self._queries, {}
+        if self.served.is_set():
+            self._notify(CoordinatorChanged())
+        self.served.set()
+        for query, answered in unanswered.values():
+            self.ask(query, answered)
+
+    def _notify(self, event: Event) -> None:
+        for listener in self._listeners[type(event)]:
+            listener(event)
+
+
+def _answer_type(query: Any) -> Any:
+    """`A`, for a class that derives from `Query[A]`."""
+    return get_args(query.__orig_bases__[0])[0]

@@ -1,0 +1,105 @@
+"""Writes an edge's uplink: one ordered log of numbered records."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from functools import partial
+from itertools import count
+
+from contracts.delayed_record import DELAYED_PREFIX
+from contracts.link.envelope import PUBLISH, Envelope, wrap
+from contracts.link.leases import Committed
+from contracts.link.messages import Request
+from contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
+from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender
+from kafkaio.errors import KafkaIOError
+
+logger = logging.getLogger(__name__)
+
+_DURABLE = Result()
+_BACKLOG = 10_000  # pending records above which status reports and trace steps are dropped
+
+
+class UplinkWriter:
+    """Reports each record's result: from Kafka's acknowledgement, or from the coordinator's commit."""
+
+    def __init__(self, topic: str, boot: str, appender: Appender) -> None:
+        self._topic, self._boot, self._appender = topic, boot, appender
+        self._sequence = count(1)
+        self._uncommitted: dict[int, Done] = {}
+
+    def publish(self, message: InboundMessage) -> None:
+        """Most messages are settled by this one append (I1).
+
+        Retained messages (I9), a persistent session's QoS 2 (I5) and delayed messages, which a quota may reject, wait
+        for the coordinator.
+        """
+        waits = bool(message.retain or message.exchange or message.topic.startswith(DELAYED_PREFIX))
+        envelope = Envelope(
+            PUBLISH,
+            self._boot,
+            next(self._sequence),
+            0,
+            message.connection_id if waits else "",
+            waits,
+            message.exchange,
+        )
+        self._write(envelope, message.topic.encode(), message.payload, message.headers, message.settle)
+
+    def append(
+        self,
+        log: Log,
+        key: bytes,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes]],
+        done: Done | None,
+        connection_id: str,
+    ) -> None:
+        """See `Link.append`."""
+        if log in BEST_EFFORT and self._appender.pending > _BACKLOG:
+            return
+        waits = done is not None and log not in BEST_EFFORT
+        envelope = Envelope(log.value, self._boot, next(self._sequence), 0, connection_id, waits)
+        self._write(envelope, key, value, headers, done if waits else None)
+
+    def request(self, request: Request, epoch: int) -> int:
+        """Write a request for the coordinator of this epoch; returns its sequence number."""
+        sequence = next(self._sequence)
+        value, headers = wrap(request, self._boot, sequence, epoch)
+        self._appender.enqueue(self._topic, value, b"", headers, partial(self._reported, sequence, None), 0)
+        return sequence
+
+    def committed(self, event: Committed) -> None:
+        """Pass on the coordinator's results."""
+        for sequence, result in event.results.items():
+            if (done := self._uncommitted.pop(sequence, None)) is not None:
+                done(result)
+
+    def _write(
+        self,
+        envelope: Envelope,
+        key: bytes,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes]],
+        done: Done | None,
+    ) -> None:
+        if envelope.wants_result and done is not None:
+            self._uncommitted[envelope.sequence], done = done, None
+        reported = partial(self._reported, envelope.sequence, done)
+        self._appender.enqueue(self._topic, value, key, [envelope.header(), *headers], reported, 0)
+
+    def _reported(self, sequence: int, done: Done | None, error: KafkaError | None, _: Message) -> None:
+        """Raising here stops the appender, and with it the edge (I16)."""
+        if error is not None and error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
+            # Later records depend on the lost one, and Kafka would reject them for the same reason.
+            raise KafkaIOError(
+                f"Kafka rejects records for {self._topic}: {error.str()}. "
+                "Check that the topic exists, the edge's ACLs, and the edge's clock."
+            )
+        if error is not None:
+            logger.warning("A record is too large for %s", self._topic)
+            done = self._uncommitted.pop(sequence, done)
+        if done is not None:
+            done(_DURABLE if error is None else Result(error.str()))
