@@ -71,12 +71,13 @@ class OrderedServerConnection(ServerConnection):
     @property
     def has_backlog(self) -> bool:
         """Whether a packet, or the end of the connection, is waiting."""
-        return bool(self._backlog or self._repeated or self._ending)
+        return (self._backlog or self._repeated or self._ending) is not None
 
     @property
     def has_pending_input(self) -> bool:
         """Whether ending the connection now would discard something that the client sent."""
-        return self.has_backlog or bool(self.backlog_bytes)
+        # Runs after every read. The framer holds whole packets only while nothing is receivable.
+        return self.has_backlog or (not self._receivable and self._framer.buffered > 0)
 
     @property
     def backlog_bytes(self) -> int:
