@@ -9,6 +9,7 @@ from configuration.sources import FILE_VARIABLE
 SECTIONS: tuple[type[Section], ...] = (
     shared.SharedSection,
     gateway.GatewaySection,
+    gateway.EdgeSection,
     listeners.ListenerSection,
     listeners.TlsSection,
     gateway.MqttSection,

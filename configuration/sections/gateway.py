@@ -49,6 +49,17 @@ class GatewaySection(Section):
     """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
 
 
+class EdgeSection(Section):
+    """The part of a gateway that serves MQTT clients."""
+
+    table = "gateway"
+
+    role: Literal["combined", "edge"] = "combined"
+    """`combined` runs a coordinator in the same process; `edge` only terminates MQTT."""
+    lease: Annotated[float, Field(ge=1, le=86_400), Env("SLUICEMQ_LEASE_SEC")] = 60.0
+    """Seconds that an edge may be unreachable before its clients count as disconnected."""
+
+
 class MqttSection(Section):
     """The choices that MQTT leaves to the server."""
 

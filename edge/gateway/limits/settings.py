@@ -6,7 +6,6 @@ from pydantic import field_validator
 
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
-from coordinator.sessions.quotas import Quotas
 from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.gateway.limits.longest import Longest
 from edge.gateway.limits.rate import Window, parse_windows
@@ -53,13 +52,6 @@ class LimitSettings(LimitSection):
         """New connections that are accepted; None: any number."""
         all_together, of_address = parse_windows(self.connection_rate), parse_windows(self.address_rate)
         return ConnectionRates(all_together, of_address) if all_together or of_address else None
-
-    @property
-    def quotas(self) -> Quotas | None:
-        """How many sessions there may be; None: any number."""
-        if not self.sessions_limit and not self.applications_limit:
-            return None
-        return Quotas(self.sessions_limit, self.applications_limit)
 
     @property
     def longest_sessions(self) -> Longest:

@@ -7,15 +7,9 @@ from functools import cached_property
 
 from pydantic import field_validator
 
+from configuration.node import NodeSettings
 from configuration.sections.authentication import AuthSection
-from configuration.sections.gateway import GatewaySection
-from configuration.sections.shared import SharedSection
-from contracts.kafka_topics import (
-    KafkaTopics,
-    parse_topic_properties,
-    validate_node,
-)
-from coordinator.shares.strategies import Strategies, parse_strategies, parse_strategy
+from configuration.sections.gateway import EdgeSection
 from edge.gateway.limits.settings import LimitSettings
 from edge.gateway.listeners.settings import ListenerSettings
 from edge.gateway.settings.client_types import ClientTypes
@@ -26,17 +20,9 @@ from kafkaio import KafkaConnection
 
 
 class GatewayConfig(
-    SharedSection, GatewaySection, AuthSection, ListenerSettings, MqttSettings, TopicSettings, LimitSettings
+    NodeSettings, EdgeSection, AuthSection, ListenerSettings, MqttSettings, TopicSettings, LimitSettings
 ):
     """Everything that one gateway process needs to know."""
-
-    kafka: str
-
-    @field_validator("node")
-    @classmethod
-    def _node_is_valid(cls, node: str) -> str:
-        validate_node(node)
-        return node
 
     @field_validator("application_clients")
     @classmethod
@@ -49,32 +35,10 @@ class GatewayConfig(
             ) from None
         return expression or None
 
-    @field_validator("application_topic_properties")
-    @classmethod
-    def _topic_properties_are_valid(cls, text: str) -> str:
-        parse_topic_properties(text)
-        return text
-
-    @field_validator("share_strategy")
-    @classmethod
-    def _share_strategy_is_one(cls, name: str) -> str:
-        return parse_strategy(name).value
-
-    @field_validator("share_strategies")
-    @classmethod
-    def _share_strategies_are_some(cls, text: str) -> str:
-        parse_strategies(text)
-        return text
-
     @property
     def asks_who(self) -> bool:
         """Whether clients are authenticated or can be blocked; if not, the libraries for that are never loaded."""
         return bool(self.providers) or self.database is not None
-
-    @property
-    def strategies(self) -> Strategies:
-        """How members of share groups are chosen."""
-        return Strategies(parse_strategy(self.share_strategy), parse_strategies(self.share_strategies))
 
     @property
     def client_types(self) -> ClientTypes:
@@ -88,11 +52,6 @@ class GatewayConfig(
     def connection(self) -> KafkaConnection:
         """How to reach Kafka; raises KafkaConfigError if `kafka_config` cannot be used."""
         return KafkaConnection.load(self.kafka, self.kafka_config)
-
-    @property
-    def topics(self) -> KafkaTopics:
-        """The Kafka topics under the prefix."""
-        return KafkaTopics(self.topic_prefix)
 
     @property
     def mqtt_limits(self) -> ServerLimits:

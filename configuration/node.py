@@ -1,0 +1,49 @@
+"""The validated settings that edges and coordinators have in common."""
+
+from __future__ import annotations
+
+from pydantic import field_validator
+
+from configuration.sections.gateway import GatewaySection
+from configuration.sections.shared import SharedSection
+from contracts.kafka_topics import KafkaTopics, parse_topic_properties, validate_node
+from contracts.share_strategies import Strategies, parse_strategies, parse_strategy
+
+
+class NodeSettings(SharedSection, GatewaySection):
+    """A node's identity and its cluster."""
+
+    kafka: str
+
+    @field_validator("node")
+    @classmethod
+    def _check_node(cls, node: str) -> str:
+        validate_node(node)
+        return node
+
+    @field_validator("application_topic_properties")
+    @classmethod
+    def _check_topic_properties(cls, text: str) -> str:
+        parse_topic_properties(text)
+        return text
+
+    @field_validator("share_strategy")
+    @classmethod
+    def _check_share_strategy(cls, name: str) -> str:
+        return parse_strategy(name).value
+
+    @field_validator("share_strategies")
+    @classmethod
+    def _check_share_strategies(cls, text: str) -> str:
+        parse_strategies(text)
+        return text
+
+    @property
+    def strategies(self) -> Strategies:
+        """How members of share groups are chosen."""
+        return Strategies(parse_strategy(self.share_strategy), parse_strategies(self.share_strategies))
+
+    @property
+    def topics(self) -> KafkaTopics:
+        """The Kafka topics under the prefix."""
+        return KafkaTopics(self.topic_prefix)

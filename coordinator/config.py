@@ -1,0 +1,25 @@
+"""A coordinator's validated settings. `configuration.sections` declares them."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Self
+
+from configuration.node import NodeSettings
+from configuration.sections.gateway import MqttSection, TopicSection
+from configuration.sections.limits import LimitSection
+from kafkaio import KafkaConnection
+
+
+class CoordinatorConfig(NodeSettings, MqttSection, TopicSection, LimitSection):
+    """The settings of a coordinator, alone or inside a combined gateway."""
+
+    @classmethod
+    def of(cls, gateway: NodeSettings) -> Self:
+        """The coordinator's part of a combined gateway's settings."""
+        return cls.from_values({name: value for name, value in gateway if name in cls.model_fields})
+
+    @cached_property
+    def connection(self) -> KafkaConnection:
+        """How to reach Kafka; raises KafkaConfigError if `kafka_config` cannot be used."""
+        return KafkaConnection.load(self.kafka, self.kafka_config)
