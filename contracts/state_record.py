@@ -1,8 +1,8 @@
 """Records of `tbmq.sys.state` (compacted): the status that each component reports every few seconds.
 
-Key = `gateway/<node>`, `router` or `sink/<name>`, value = JSON. A component that misses a few intervals is
-unresponsive; one that shuts down cleanly reports that. A tombstone removes a component from the list. Readers skip
-keys and fields that they do not know.
+Key = `gateway/<node>` (for every role), `router` or `sink/<name>`, value = JSON. A component that misses a few
+intervals is unresponsive; one that shuts down cleanly reports that. A tombstone removes a component from the list.
+Readers skip keys and fields that they do not know.
 """
 
 from __future__ import annotations
@@ -20,12 +20,14 @@ ROUTER_KEY = b"router"
 SESSION_SINK = "sluicemq-sink"
 """The name of the sink of persistent sessions; the other sinks are optional."""
 ARCHIVE_SINK, MESSAGE_SINK, STATISTICS_SINK = "sluicemq-archive", "sluicemq-messages", "sluicemq-statistics"
+COMBINED, EDGE, COORDINATOR = "combined", "edge", "coordinator"
+"""The roles of a node."""
 _GATEWAY = "gateway/"
 _SINK = "sink/"
 _INTERVALS = 3
-"""So many intervals without a record mean that a part is silent,"""
+"""A component that misses this many records is unresponsive."""
 _LENIENCE_SECONDS = 3.0
-"""and that much more: Kafka, and whoever reads, may be slow."""
+"""Added for delays in Kafka and the reader."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,14 +93,14 @@ class Authentication:
 
     providers: tuple[str, ...] = ()
     source: str = "none"
-    """Where their order comes from: `environment`, `database`, or `none` (everybody is let in)."""
+    """Where their order comes from: `environment`, `database`, or `none` (all clients are accepted)."""
     error: str | None = None
     """Why what the database says is not in force."""
 
 
 @dataclass(frozen=True, slots=True)
 class GatewayState:
-    """A gateway."""
+    """A node of any role. A coordinator has no listeners; an edge has no `router` and `share_strategies`."""
 
     node: str
     at_ms: int
@@ -106,29 +108,34 @@ class GatewayState:
     interval_s: float
     """Seconds until its next record."""
     boot: str
-    """Unique among all lives of gateways' processes."""
+    """The incarnation."""
     started_at_ms: int
     version: str = ""
     is_stopped: bool = False
-    """Whether it has ended in order."""
+    """Whether it has shut down cleanly."""
     listeners: Mapping[str, str] = field(default_factory=dict)
     """`tcp`, `tls`, `ws`, `wss`: host and port where clients are accepted."""
     connections: int = 0
     subscriptions: int = 0
     messages: Rates = Rates()
     memory_bytes: int | None = None
-    """Resident; null where the system does not tell."""
+    """Resident; null outside Linux."""
     cpu_percent: float = 0.0
     """Of one processor, over the last interval."""
     router: RouterSeen = RouterSeen()
     authentication: Authentication = Authentication()
     share_strategies: Mapping[str, str] = field(default_factory=dict)
-    """By group; that of all others stands under the empty name."""
+    """By group; the default has the empty name."""
     counters: Mapping[str, int] = field(default_factory=dict)
-    """As in `tbmq.sys.historical.data`."""
+    """As in `tbmq.sys.historical.data`. An edge omits those at zero."""
     failing: tuple[FailingCheck, ...] = ()
     unauthenticated_listeners: tuple[str, ...] = ()
     """HOST:PORT of the listeners beyond loopback that accept any client."""
+    role: str = COMBINED
+    """`COMBINED`, `EDGE` or `COORDINATOR`."""
+    coordinator: str | None = None
+    """The node that serves this edge, once it is known."""
+    peak_connections: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,8 +255,20 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
     return state
 
 
+def validate_edge_state(node: str, key: bytes | None, value: bytes | None) -> None:
+    """Raise `RecordError` unless a remote edge's record describes only that edge.
+
+    Starting coordinators trust the offsets in `router`, so an edge must not report any.
+    """
+    state = decode(key, value)
+    if not isinstance(state, GatewayState) or (state.node, state.role) != (node, EDGE):
+        raise RecordError(f"edge {node} reported the state of another component")
+    if state.router != RouterSeen() or state.share_strategies:
+        raise RecordError(f"edge {node} reported fields that belong to a coordinator")
+
+
 def silent_after(state: ComponentState) -> float:
-    """Seconds after a record from when on, without another one, its part is silent."""
+    """Seconds without another record after which the component is unresponsive."""
     return state.interval_s * _INTERVALS + _LENIENCE_SECONDS
 
 

@@ -17,7 +17,7 @@ def process_registry(part: str, **about: str) -> CollectorRegistry:
     """A registry with what the system says of the process, and `sluicemq_process_info`.
 
     Args:
-        part: What it is: `gateway`, `router`, `sink` or `admin`.
+        part: What it is: `gateway`, `coordinator`, `router`, `sink` or `admin`.
         about: What tells it from others, such as `node`.
     """
     disable_created_metrics()  # type: ignore[no-untyped-call]  # a series more for each counter, which the process' start time tells as well

@@ -21,9 +21,9 @@ from contracts.errors import TopicError
 from contracts.kafka_topics import MAX_PACKET_BYTES, KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.publish_record import PublishRecord
+from contracts.system_topics import SYSTEM_PREFIX
 from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
-from edge.gateway.monitoring.system_topics.values import SYSTEM_PREFIX
 from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import follow
 from kafkaio.errors import KafkaNotReadyError

@@ -1,9 +1,8 @@
-"""Trace switches and the cluster status that an edge reports."""
+"""Trace switches, and the status of an edge's coordinator."""
 
 from __future__ import annotations
 
 from contracts.link.messages import Event, Query
-from contracts.state_record import RouterSeen
 from contracts.trace_record import TraceSwitch
 
 
@@ -15,14 +14,13 @@ class TraceSwitched(Event, frozen=True):
     """How long it remains active; 0 ends it. A duration, because an edge's clock may be wrong."""
 
 
-class RouterStatus(Event, frozen=True):
-    """What the coordinator's probes show."""
+class CoordinatorStatus(Event, frozen=True):
+    """The answer to `GetCoordinatorStatus`."""
 
-    router: RouterSeen
-    has_answered: bool
-    waiting_for: float | None
-    """The age in seconds of the oldest unanswered probe."""
+    node: str
+    router_failure: str | None = None
+    """Why the coordinator's `router` check fails."""
 
 
-class GetRouterStatus(Query[RouterStatus], frozen=True):
-    """Asked for each status report."""
+class GetCoordinatorStatus(Query[CoordinatorStatus], frozen=True):
+    """A remote edge asks periodically."""

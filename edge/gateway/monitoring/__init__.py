@@ -1,1 +1,1 @@
-"""Metrics, `$SYS` topics, status reports and tracing."""
+"""What an edge contributes to metrics, health and status reports, and its `$SYS` client events."""

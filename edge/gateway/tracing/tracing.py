@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from typing import Any
 
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
+from contracts.link.messages import CoordinatorChanged
 from contracts.link.monitoring import TraceSwitched
 from contracts.link.port import Link, Log
-from contracts.trace_record import MAX_TRACES, TraceSwitch
+from contracts.trace_record import TraceSwitch
 from edge.gateway.tracing.tracer import Tracer
-
-log = logging.getLogger(__name__)
 
 
 class Tracing:
@@ -26,6 +24,7 @@ class Tracing:
         self._tracer = Tracer(node, topics, self._write, is_remote=link.is_remote)
         self._traces: dict[str, tuple[TraceSwitch, asyncio.TimerHandle]] = {}
         link.listen(TraceSwitched, self._switch)
+        link.listen(CoordinatorChanged, lambda _: self.stop())  # the new one sends those still active
 
     def stop(self) -> None:
         """End all traces."""
@@ -36,9 +35,6 @@ class Tracing:
         trace = event.switch.trace
         self._end(trace)
         if event.seconds <= 0:
-            return
-        if len(self._traces) >= MAX_TRACES:
-            log.warning("Ignoring trace %r: %d traces are active; end one first", trace, MAX_TRACES)
             return
         expiry = asyncio.get_running_loop().call_later(event.seconds, self._end, trace)
         self._traces[trace] = event.switch, expiry

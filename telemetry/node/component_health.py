@@ -1,4 +1,4 @@
-"""The checks of a gateway's own components, for both its readiness probe and its state record (I16)."""
+"""The failing checks of a node's components, for its state record (I16)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ class ComponentHealth:
     """Runs the checks off the event loop, because some wait for Kafka."""
 
     def __init__(self, checks: Mapping[str, Check]) -> None:
-        self.checks = checks
         self._health = Health.of(checks)
         self._failing: tuple[FailingCheck, ...] = ()
 

@@ -1,4 +1,4 @@
-"""The gateway's counters as Prometheus' counters: which is which, in one table."""
+"""Maps a node's counters to Prometheus metrics. All roles use the same names."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PREFIX = "sluicemq_gateway_"
 
 @dataclass(frozen=True)
 class Counted:
-    """One metric, made of one counter, or of several that a label tells apart."""
+    """One metric, made of one counter, or of several distinguished by a label."""
 
     name: str
     """Without prefix and `_total`."""
@@ -26,7 +26,7 @@ class Counted:
 
 COUNTED = (
     Counted(
-        "connections_accepted", "Network connections accepted, past TLS and proxies' headers.", "connections"
+        "connections_accepted", "Network connections accepted, after TLS and PROXY headers.", "connections"
     ),
     Counted(
         "connections_refused",
@@ -39,24 +39,24 @@ COUNTED = (
         "reason",
     ),
     Counted("clients_accepted", "MQTT connections accepted.", "connects"),
-    Counted("clients_refused", "CONNECTs refused, for whatever reason.", "refused"),
+    Counted("clients_refused", "CONNECTs rejected.", "refused"),
     Counted(
         "clients_unauthorized",
-        "Of these, clients that are blocked or have not proven in time who they are.",
+        "Clients rejected as blocked or unauthenticated.",
         "unauthorized",
     ),
     Counted("clients_taken_over", "Connections ended by a newer one of the same client.", "takeovers"),
     Counted(
         "clients_disconnected_slow",
-        "Clients disconnected since more waited for them than the limit.",
+        "Clients disconnected because their queue overflowed.",
         "disconnected_slow",
     ),
-    Counted("protocol_errors", "Connections ended for a breach of the protocol.", "protocol_errors"),
-    Counted("publishes", "PUBLISH packets taken from clients.", "publishes"),
+    Counted("protocol_errors", "Connections ended for a protocol violation.", "protocol_errors"),
+    Counted("publishes", "PUBLISH packets received from clients.", "publishes"),
     Counted("publishes_durable", "Publishes at QoS 1 and 2 that Kafka has acknowledged.", "durable"),
     Counted(
         "publishes_refused",
-        "Publishes refused, or dropped where MQTT has no word for it.",
+        "Publishes rejected, or dropped where MQTT has no negative acknowledgement.",
         {
             "invalid": "refused_publishes",
             "topic": "forbidden_publishes",
@@ -69,20 +69,20 @@ COUNTED = (
     Counted("publishes_dropped", "Publishes at QoS 0 dropped while Kafka stalled.", "dropped_publishes"),
     Counted(
         "delayed_messages",
-        "Messages to be published later: taken from clients, and published when they were due.",
+        "Delayed messages accepted, and published when due.",
         {"accepted": "delayed_accepted", "published": "delayed_published"},
         "event",
     ),
     Counted("routed_records", "Records read from this gateway's downlink.", "routed_records"),
     Counted(
         "routed_records_dropped",
-        "Records of a downlink or log that brought nobody anything.",
+        "Downlink or log records skipped.",
         {"repeated": "repeated_records", "unwanted": "unwanted_records", "poison": "poison_records"},
         "reason",
     ),
     Counted(
         "shared_messages",
-        "Messages for share groups, by what this gateway did with them.",
+        "Shared-subscription messages, by outcome.",
         {
             "delivered": "shared_deliveries",
             "parked": "shared_parked",
@@ -106,20 +106,35 @@ COUNTED = (
     ),
     Counted(
         "retained_copies",
-        "Retained messages sent to new subscriptions, or kept for sessions.",
+        "Retained messages sent to new subscriptions, or queued for sessions.",
         "retained_copies",
     ),
     Counted(
         "retained_put_right",
-        "Retained messages appended once more, since an older one came to stand behind them.",
+        "Retained messages appended again because an older one was written after them.",
         "retained_put_right",
     ),
+    Counted(
+        "intake_records",
+        "Records read from edges' uplinks and from the inbox.",
+        {"uplink": "uplink_records", "inbox": "inbox_records"},
+        "source",
+    ),
+    Counted(
+        "intake_rejected_records", "Invalid uplink and inbox records, skipped.", "intake_rejected_records"
+    ),
+    Counted(
+        "fenced_connections",
+        "Connections whose edge did not release their session in time.",
+        "fenced_connections",
+    ),
+    Counted("expired_leases", "Edges declared lost because their lease expired.", "expired_leases"),
 )
-"""All of them; each field of `Counters` stands in one."""
+"""Each field of `Counters` appears exactly once."""
 
 
 def families(counters: Counters) -> Iterator[CounterMetricFamily]:
-    """The counters as they are now."""
+    """The current values."""
     numbers = counters.as_dict()
     for counted in COUNTED:
         name = PREFIX + counted.name

@@ -1,4 +1,4 @@
-"""That a client has come or gone, as a topic and JSON; pure."""
+"""The topics and JSON payloads of `$SYS` client events."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from contracts import json_text
-from edge.gateway.monitoring.system_topics.values import BROKERS
+from contracts.system_topics import BROKERS
 from edge.mqtt.reason_codes import ReasonCode
 
 _ENCODED = str.maketrans({"%": "%25", "/": "%2F", "+": "%2B", "#": "%23"})
@@ -18,28 +18,28 @@ _REASONS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Visit:
+class ClientDetails:
     """One connection of a client."""
 
     client_id: str
     user_name: str | None
     address: str
-    """The host that it comes from."""
+    """The remote host."""
     protocol: int
     """MQTT level: 3, 4 or 5."""
     keep_alive: int
-    """Seconds, as the client asked for."""
+    """Seconds, as requested."""
     clean_start: bool
     expiry: int
     """Seconds that its session outlives the connection."""
     connected_at_ms: int
 
     def topic(self, node: str, event: str) -> str:
-        """The topic that an event is told under; a client id's characters that a level can't have are %-encoded."""
+        """An event's topic. The client id is percent-encoded to make one level."""
         return f"{BROKERS}/{node}/clients/{self.client_id.translate(_ENCODED)}/{event}"
 
     def connected(self) -> bytes:
-        """The payload when it has come."""
+        """The payload of a connect."""
         more = {
             "keepalive": self.keep_alive,
             "clean_start": self.clean_start,
@@ -49,13 +49,13 @@ class Visit:
         return self._payload(self.connected_at_ms, more)
 
     def disconnected(self, reason: int | None, at_ms: int) -> bytes:
-        """The payload when it has gone.
+        """The payload of a disconnect.
 
         Args:
-            reason: The MQTT 5 reason code; None when the network connection just ended.
-            at_ms: When, ms since 1970.
+            reason: The MQTT 5 reason code; None if the connection closed without one.
+            at_ms: Milliseconds since 1970.
         """
-        return self._payload(at_ms, {"disconnected_at": at_ms, "reason": word(reason)})
+        return self._payload(at_ms, {"disconnected_at": at_ms, "reason": reason_name(reason)})
 
     def _payload(self, at_ms: int, more: dict[str, Any]) -> bytes:
         found = {
@@ -70,8 +70,8 @@ class Visit:
         return json_text.dump(found | more).encode()
 
 
-def word(reason: int | None) -> str:
-    """Why a connection ended, in a word."""
+def reason_name(reason: int | None) -> str:
+    """The `reason` of a disconnect."""
     if reason is None:
         return "tcp_closed"
     try:

@@ -1,0 +1,1 @@
+"""What a coordinator contributes to metrics, health and status reports, and the trace switches."""

@@ -1,0 +1,73 @@
+"""The health checks of Kafka and the session store. They block, so never call them in the event loop."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+
+from kafkaio import AdminClient, Kafka, KafkaException
+from kafkaio.clients import new_admin
+from kafkaio.destinations import topic_error
+from kafkaio.log_lag import LogLag
+from stores import StoreError, open_store
+from stores.port import Store
+from telemetry.health import Failure
+
+STALLED_SECONDS = 5.0
+"""The longest acceptable append; a leader election takes a second or two."""
+BEHIND_SECONDS = 60.0
+"""The longest acceptable lag of the store; the sink writes a batch every three seconds."""
+_SECONDS_TO_ANSWER = 4.0
+
+
+class KafkaCheck:
+    """Whether appends are acknowledged, and no reader is stalled by a topic that is missing or has no leader."""
+
+    def __init__(self, kafka: Kafka, topics: Sequence[str], stalled_for: Callable[[], float]) -> None:
+        """Args: `stalled_for` returns for how many seconds no pending append has been acknowledged."""
+        self._kafka, self._topics = kafka, topics
+        self._stalled_for = stalled_for
+        self._admin: AdminClient | None = None
+
+    def __call__(self) -> Failure | None:
+        """See `telemetry.health.Check`."""
+        if (seconds := self._stalled_for()) > STALLED_SECONDS:
+            reason = "Kafka acknowledges nothing: publishes wait, and are not acknowledged to their clients"
+            return Failure(reason, time.time() - seconds)
+        if self._admin is None:
+            self._admin = new_admin(self._kafka)
+        try:
+            for topic in self._topics:
+                if (problem := topic_error(self._admin, topic, _SECONDS_TO_ANSWER)) is not None:
+                    return Failure(f"Kafka topic {topic} is unavailable: {problem.str()}")
+        except KafkaException as error:
+            return Failure(f"Kafka does not answer: {error.args[0].str()}")
+        return None
+
+
+class StoreCheck:
+    """Whether the session store responds, and the sink keeps up with the log."""
+
+    def __init__(self, url: str, prefix: str, kafka: Kafka, topic: str) -> None:
+        """The first check connects."""
+        self._url, self._prefix, self._kafka, self._topic = url, prefix, kafka, topic
+        self._opened: tuple[Store, LogLag] | None = None
+        self._partitions: Iterable[int] = ()
+
+    def __call__(self) -> Failure | None:
+        """See `telemetry.health.Check`."""
+        try:
+            if self._opened is None:
+                self._opened = open_store(self._url, prefix=self._prefix), LogLag(self._kafka, self._topic)
+                self._partitions = range(self._opened[1].partitions())
+            store, lag = self._opened
+            positions = {partition: store.partition_position(partition) for partition in self._partitions}
+            offsets = {partition: at.next_offset if at else None for partition, at in positions.items()}
+            oldest = lag.oldest_missing(offsets, round((time.time() - BEHIND_SECONDS) * 1_000))
+        except StoreError as error:
+            return Failure(f"the session store does not answer: {error}")
+        except KafkaException as error:
+            return Failure(f"cannot determine the store's lag: {error.args[0].str()}")
+        if oldest is None:
+            return None
+        return Failure("the store is behind: check that the sink is running", oldest / 1_000)

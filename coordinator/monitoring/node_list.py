@@ -1,0 +1,40 @@
+"""Publishes `$SYS/brokers`. Edges do not, because the list grows with the cluster (I13)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from contracts.link.port import InboundMessage
+from contracts.system_topics import BROKERS
+from coordinator.services import Peer, Services
+from telemetry.node.event_loop import Periodic
+from telemetry.node.system_topics import SystemPublisher
+
+Living = Callable[[], frozenset[str] | None]
+"""The ids of the running nodes; None while they are unknown."""
+
+
+class NodeList(Periodic):
+    """Publishes at the interval, and when an edge arrives."""
+
+    def __init__(
+        self,
+        node: str,
+        interval: float,
+        services: Services,
+        living: Living,
+        publish: Callable[[InboundMessage], None],
+    ) -> None:
+        super().__init__(interval, self._publish)
+        self._node, self._services, self._living = node, services, living
+        self._publisher = SystemPublisher(node, publish, retain=True)
+        services.on_open(self._opened)
+
+    def _opened(self, _: Peer) -> None:
+        asyncio.get_running_loop().call_soon(self._publish)  # edges that arrive together share one message
+
+    def _publish(self) -> None:
+        if self.is_running and not self._publisher.unsettled_bytes:
+            nodes = {self._node, *self._services.peers, *(self._living() or ())}
+            self._publisher.publish(BROKERS, ",".join(sorted(nodes)).encode())

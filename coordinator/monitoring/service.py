@@ -1,0 +1,103 @@
+"""Assembles a coordinator's indicators, and serves the monitoring of its edges."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from contracts.state_record import COORDINATOR
+from coordinator.context import CoordinatorContext
+from coordinator.monitoring.checks import KafkaCheck, StoreCheck
+from coordinator.monitoring.node_list import Living, NodeList
+from coordinator.monitoring.router_status import router_failure, router_indicators
+from coordinator.monitoring.trace_switches import TraceSwitches
+from coordinator.publishing.service import PublishingService
+from coordinator.retained.service import RetainedService
+from coordinator.services import Answer, Peer
+from coordinator.subscriptions.service import SubscriptionService
+from kafkaio import OFFSET_BEGINNING, TopicPartition
+from kafkaio.reader import LogReader
+from telemetry.health import Asked, Check
+from telemetry.node.indicators import Indicators
+from telemetry.node.status_reporter import StatusReporter
+
+
+class MonitoringService:
+    """Writes status reports only in a process without an edge; an edge includes `indicators` in its own."""
+
+    def __init__(
+        self,
+        context: CoordinatorContext,
+        subscriptions: SubscriptionService,
+        retained: RetainedService,
+        publishing: PublishingService,
+        living: Living,
+        essential_topics: Sequence[str],
+        checks: Mapping[str, Check],
+    ) -> None:
+        """Args: `essential_topics` must be available for readiness; `checks` are those of the other components."""
+        config, counters, appender, services = (
+            context.config,
+            context.counters,
+            context.appender,
+            context.services,
+        )
+        self._context, self._probing = context, publishing.probing
+        kafka_check = KafkaCheck(context.kafka, essential_topics, lambda: appender.stalled_for)
+        self.indicators = router_indicators(
+            counters, publishing.probing, publishing.router_view
+        ) | Indicators(
+            counters,
+            components={"kafka": Asked(kafka_check), **checks},
+            dependencies=self._store_checks(),
+            gauges={
+                "retained_messages": lambda: len(retained.view),
+                "kafka_unacknowledged_records": lambda: appender.pending,
+                "fresh_routes": lambda: len(subscriptions.pending),
+                "remote_edges": lambda: sum(peer.is_remote for peer in services.peers.values()),
+            },
+            status={"share_strategies": self._share_strategies},
+        )
+        self._reporter = StatusReporter(
+            config,
+            context.me[1],
+            COORDINATOR,
+            self.indicators,
+            append=context.logs.append,
+            publish=publishing.publish,
+            stalled_for=lambda: appender.stalled_for,
+        )
+        self._node_list = NodeList(context.node, config.sys_interval, services, living, publishing.publish)
+        switches = TraceSwitches(services, counters)
+        self._traces = LogReader(context.kafka, "traces", switches.take, loop=asyncio.get_running_loop())
+        services.on_query(GetCoordinatorStatus, self._answer_status)
+
+    def start(self) -> None:
+        """Start reporting, and resume the traces that are still active."""
+        self._traces.start([TopicPartition(self._context.topics.traces, 0, OFFSET_BEGINNING)])
+        self._node_list.start()
+        if not self._context.has_edge:
+            self._reporter.start()
+
+    async def stop(self) -> None:
+        """Write the final reports; the caller flushes the appender."""
+        self._node_list.stop()
+        self._reporter.stop()
+        await asyncio.to_thread(self._traces.stop)
+
+    def _store_checks(self) -> dict[str, Check]:
+        context = self._context
+        if (url := context.config.persistence_store) is None:
+            return {}
+        return {
+            "store": Asked(StoreCheck(url, context.topics.prefix, context.kafka, context.topics.persisted))
+        }
+
+    def _share_strategies(self) -> dict[str, str]:
+        strategies = self._context.config.strategies
+        return {"": strategies.default.value} | {name: one.value for name, one in strategies.by_name.items()}
+
+    def _answer_status(self, _peer: Peer, _query: GetCoordinatorStatus, answer: Answer) -> None:
+        failure = router_failure(self._probing)
+        answer(CoordinatorStatus(self._context.node, failure.reason if failure else None))

@@ -1,0 +1,91 @@
+"""Assembles an edge's indicators and reports them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sized
+from typing import TYPE_CHECKING
+
+from contracts.state_record import COMBINED, EDGE, Authentication
+from edge.gateway.access.exposure import Exposure
+from edge.gateway.context import EdgeContext
+from edge.gateway.listeners.listeners import Listeners
+from edge.gateway.monitoring.client_events import ClientEvents
+from edge.gateway.monitoring.remote_status import RemoteStatus
+from edge.gateway.publish.pipeline import PublishPipeline
+from telemetry.health import Check
+from telemetry.node.indicators import Indicators
+from telemetry.node.status_reporter import StatusReporter
+
+if TYPE_CHECKING:  # it loads the identity libraries
+    from edge.gateway.access.access import Access
+
+
+class Monitoring:
+    """Reports for the whole process, including its coordinator if it has one."""
+
+    def __init__(
+        self,
+        context: EdgeContext,
+        clients: ClientEvents,
+        subscriptions: Sized,
+        pipeline: PublishPipeline,
+        listeners: Listeners,
+        access: Access | None,
+        checks: Mapping[str, Check],
+        coordinator: Indicators | None,
+    ) -> None:
+        """Args: `checks` are the edge's readiness checks; `coordinator` is None on a remote edge."""
+        config, link = context.config, context.link
+        self._clients, self._access = clients, access
+        self._exposure = Exposure(config, lambda: listeners.addresses, self._authentication)
+        self._remote: RemoteStatus | None = None
+        if coordinator is None:
+            remote = self._remote = RemoteStatus(config.node, link)
+            coordinator = Indicators(
+                context.counters,
+                dependencies={"router": remote.router_failure},
+                status={"coordinator": lambda: remote.coordinator},
+            )
+        counts = {"connections": lambda: clients.connections, "subscriptions": lambda: len(subscriptions)}
+        self.indicators = coordinator | Indicators(
+            context.counters,
+            components=checks,
+            gauges={
+                **counts,
+                "publishes_held_bytes": lambda: pipeline.ingress.held_bytes,
+                "kafka_unacknowledged_records": lambda: link.pending,
+            },
+            status={
+                **counts,
+                "peak_connections": lambda: clients.peak_connections,
+                "listeners": lambda: listeners.addresses,
+                "authentication": self._authentication,
+                "unauthenticated_listeners": self._exposure.check,
+            },
+        )
+        self._reporter = StatusReporter(
+            config,
+            context.boot,
+            EDGE if link.is_remote else COMBINED,
+            self.indicators,
+            append=link.append,
+            publish=link.publish,
+            stalled_for=lambda: link.stalled_for,
+        )
+
+    def start(self) -> None:
+        """Start reporting; the listeners must be open."""
+        self._exposure.check()
+        if self._remote is not None:
+            self._remote.start()
+        self._reporter.start()
+
+    def stop(self) -> None:
+        """Write the final reports. Call it after the clients have disconnected, and before the link stops."""
+        if self._remote is not None:
+            self._remote.stop()
+        self._clients.flush()
+        self._reporter.stop()
+
+    def _authentication(self) -> Authentication:
+        return Authentication() if self._access is None else self._access.in_force

@@ -1,0 +1,39 @@
+"""What a role exposes for monitoring."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from prometheus_client.registry import Collector
+
+from telemetry.counters import Counters
+from telemetry.health import Check
+
+
+@dataclass(frozen=True)
+class Indicators:
+    """Checks may run in any thread; `gauges` and `status` are read in the event loop."""
+
+    counters: Counters
+    components: Mapping[str, Check] = field(default_factory=dict)
+    """Readiness checks whose failures also appear in the status record."""
+    dependencies: Mapping[str, Check] = field(default_factory=dict)
+    """Readiness checks of the router and the store, which have status records of their own."""
+    gauges: Mapping[str, Callable[[], float]] = field(default_factory=dict)
+    """By the names in `collector.GAUGES`."""
+    status: Mapping[str, Callable[[], Any]] = field(default_factory=dict)
+    """By the field names of `GatewayState`."""
+    collectors: Sequence[Collector] = ()
+
+    def __or__(self, other: Indicators) -> Indicators:
+        """Those of two roles in one process, which share their counters."""
+        return Indicators(
+            self.counters,
+            {**self.components, **other.components},
+            {**self.dependencies, **other.dependencies},
+            {**self.gauges, **other.gauges},
+            {**self.status, **other.status},
+            [*self.collectors, *other.collectors],
+        )

@@ -1,0 +1,67 @@
+"""A node's `$SYS` values, and the publisher of its `$SYS` messages."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+
+from contracts.headers import Headers
+from contracts.link.port import InboundMessage, Result
+from contracts.publish_record import PublishRecord, encode_headers
+from contracts.state_record import GatewayState
+from contracts.system_topics import BROKERS
+from telemetry.counters import dropped
+
+DESCRIPTION = "SluiceMQ, a distributed MQTT broker over Kafka and Spark"
+_OVERHEAD = 400  # bytes of memory per message, besides its topic and payload
+
+
+def values_of(state: GatewayState, uptime: float) -> Iterator[tuple[str, str]]:
+    """The topics and payloads that describe a node; `uptime` is in seconds."""
+    counters = state.counters
+    values = {
+        "version": state.version,
+        "role": state.role,
+        "uptime": int(uptime),
+        "datetime": datetime.fromtimestamp(state.at_ms / 1_000, UTC).isoformat(timespec="seconds"),
+        "sysdescr": DESCRIPTION,
+        "stats/connections/count": state.connections,
+        "stats/connections/max": state.peak_connections,
+        "stats/subscriptions/count": state.subscriptions,
+        "metrics/client/connected": counters["connects"],
+        "metrics/messages/received": counters["publishes"],
+        "metrics/messages/sent": counters["deliveries"],
+        "metrics/messages/dropped": dropped(counters),
+        **{f"metrics/gateway/{name}": number for name, number in counters.items()},
+    }
+    for name, value in values.items():
+        yield f"{BROKERS}/{state.node}/{name}", str(value)
+
+
+class SystemPublisher:
+    """Publishes at QoS 0 without a client."""
+
+    def __init__(self, node: str, publish: Callable[[InboundMessage], None], *, retain: bool) -> None:
+        self.unsettled_bytes = 0
+        """The caller must bound it, by dropping messages."""
+        self._publish, self._retain = publish, retain
+        self._headers = encode_headers(PublishRecord("", b"", node=node, retain=retain))
+
+    def publish(self, topic: str, payload: bytes) -> None:
+        """Publish one message."""
+        message = _SystemMessage(self, topic, payload, self._retain, list(self._headers))
+        self.unsettled_bytes += message.size
+        self._publish(message)
+
+
+class _SystemMessage(InboundMessage):
+    __slots__ = ("_publisher", "size")
+
+    def __init__(
+        self, publisher: SystemPublisher, topic: str, payload: bytes, retain: bool, headers: Headers
+    ) -> None:
+        super().__init__(topic, payload, 0, retain, headers)
+        self._publisher, self.size = publisher, len(topic) + len(payload) + _OVERHEAD
+
+    def settle(self, result: Result) -> None:  # noqa: ARG002 - QoS 0 is not retried
+        self._publisher.unsettled_bytes -= self.size
