@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contracts.link.messages import Event, Query
+from contracts.link.messages import Event, Query, Request
 from contracts.trace_record import TraceSwitch
 
 
@@ -12,6 +12,10 @@ class TraceSwitched(Event, frozen=True):
     switch: TraceSwitch
     seconds: float
     """How long it remains active; 0 ends it. A duration, because an edge's clock may be wrong."""
+
+
+class RepeatTraces(Request, frozen=True):
+    """Asks for a `TraceSwitched` for each active trace."""
 
 
 class CoordinatorStatus(Event, frozen=True):

@@ -7,7 +7,7 @@ import time
 
 from contracts import trace_record
 from contracts.errors import RecordError
-from contracts.link.monitoring import TraceSwitched
+from contracts.link.monitoring import RepeatTraces, TraceSwitched
 from contracts.trace_record import LONGEST_SECONDS, MAX_TRACES, TraceSwitch
 from coordinator.services import Peer, Services
 from kafkaio.batches import Batch, last_per_key
@@ -23,7 +23,7 @@ class TraceSwitches:
         self._services, self._counters = services, counters
         self._active: dict[str, tuple[TraceSwitch, float]] = {}
         """With the time at which each ends."""
-        services.on_open(self._opened)
+        services.on_request(RepeatTraces, self._repeat)
 
     def take(self, batch: Batch) -> None:
         """Apply records of the topic."""
@@ -47,7 +47,7 @@ class TraceSwitches:
             for peer in self._services.peers.values():
                 peer.emit(TraceSwitched(switch, seconds))
 
-    def _opened(self, peer: Peer) -> None:
+    def _repeat(self, peer: Peer, _: RepeatTraces) -> None:
         now = self._expire()
         for switch, ends_at in self._active.values():
             peer.emit(TraceSwitched(switch, ends_at - now))

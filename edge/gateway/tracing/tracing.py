@@ -8,7 +8,7 @@ from typing import Any
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.messages import CoordinatorChanged
-from contracts.link.monitoring import TraceSwitched
+from contracts.link.monitoring import RepeatTraces, TraceSwitched
 from contracts.link.port import Link, Log
 from contracts.trace_record import TraceSwitch
 from edge.gateway.tracing.tracer import Tracer
@@ -24,12 +24,20 @@ class Tracing:
         self._tracer = Tracer(node, topics, self._write, is_remote=link.is_remote)
         self._traces: dict[str, tuple[TraceSwitch, asyncio.TimerHandle]] = {}
         link.listen(TraceSwitched, self._switch)
-        link.listen(CoordinatorChanged, lambda _: self.stop())  # the new one sends those still active
+
+    def start(self) -> None:
+        """Resume the traces that are already active."""
+        self._link.listen(CoordinatorChanged, self._resynchronize)
+        self._link.send(RepeatTraces())
 
     def stop(self) -> None:
         """End all traces."""
         for trace in list(self._traces):
             self._end(trace)
+
+    def _resynchronize(self, _: CoordinatorChanged) -> None:
+        self.stop()  # the end of a trace may have been lost
+        self._link.send(RepeatTraces())
 
     def _switch(self, event: TraceSwitched) -> None:
         trace = event.switch.trace
