@@ -19,6 +19,8 @@ DEVICE_KIND = "device"
 """A client with a persistent session: what comes at QoS 1 and 2 waits for it in the log of all such clients."""
 APPLICATION_KIND = "app"
 """A client with a persistent session for which that waits in a Kafka topic of its own."""
+CLAIMED, HELD = 0, 1
+"""The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
 
 
 @dataclass(frozen=True, slots=True)

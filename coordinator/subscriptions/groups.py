@@ -1,7 +1,4 @@
-"""Who is a member of which share group, as the subscription log says.
-
-The event loop's tail writes it, the dispatcher's thread reads it: all under one lock.
-"""
+"""The members of each share group. The event loop writes them; the dispatcher's thread reads them."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ class Member:
     is_persistent: bool
     """Whether its session outlives its connection."""
     is_online: bool = True
-    """Whether it is connected; one that is not persistent is, while it is a member."""
+    """Whether it is connected; always true for a clean session."""
 
 
 class ShareGroups:
@@ -33,14 +30,11 @@ class ShareGroups:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._groups: dict[str, dict[str, Member]] = {}
-        self._told: dict[str, tuple[Member, ...]] = {}
+        self._snapshots: dict[str, tuple[Member, ...]] = {}
         self._changed: set[str] = set()
 
     def put(self, record: SubscriptionRecord) -> None:
-        """A subscription was made, or its client came or went. One that is not shared is passed over.
-
-        So is a persistent APPLICATION's: among those, others choose (docs/adr/0014).
-        """
+        """Apply a record. Unshared subscriptions are ignored, and APPLICATIONs have their own dispatchers."""
         if record.share_group is None:
             return
         group = record.subscribed_filter
@@ -53,7 +47,7 @@ class ShareGroups:
             self._change(group)
 
     def remove(self, client_id: str, filter: str) -> None:
-        """A subscription ended; one that is not shared is passed over."""
+        """Apply a tombstone."""
         if not is_group(filter):
             return
         with self._lock:
@@ -67,19 +61,19 @@ class ShareGroups:
     def members(self, group: str) -> tuple[Member, ...]:
         """The members of a group."""
         with self._lock:
-            members = self._told.get(group)
+            members = self._snapshots.get(group)
             if members is None:
                 members = tuple(self._groups.get(group, {}).values())
                 if members:
-                    self._told[group] = members
+                    self._snapshots[group] = members
             return members
 
     def take_changed(self) -> set[str]:
-        """The groups that have changed since this was last asked."""
+        """The groups that have changed since the previous call."""
         with self._lock:
             changed, self._changed = self._changed, set()
             return changed
 
     def _change(self, group: str) -> None:
-        self._told.pop(group, None)
+        self._snapshots.pop(group, None)
         self._changed.add(group)

@@ -1,8 +1,7 @@
-"""Fresh routes: those that the router's table may not hold yet, so publishes must carry them in-band (I2).
+"""Routes that the router's table may not have yet, so publishes must carry them in a header (I2). No I/O.
 
-Pure data, no I/O. Positions are offsets in `tbmq.client.subscriptions`, versions are as probes' answers give them. A
-route to a gateway stays when the subscription that made it ends, for others there may need it: it costs a record, which
-the gateway drops, and no filter has more of them than there are gateways. A route to one client ends with it.
+A route to one client ends with its subscription. A route to a node stays until it is pruned, because other clients
+there may need it; at worst, the node drops a record.
 """
 
 from __future__ import annotations
@@ -72,7 +71,7 @@ class PendingRoutes:
         self._by_age.setdefault(partition, deque()).append((offset, filter, (kind, node)))
 
     def end(self, client_id: str, filter: str) -> None:
-        """Forget the routes to this client alone: its subscription to this filter has ended, or is made anew."""
+        """Forget the routes to this client alone: its subscription to this filter has ended, or is replaced."""
         if targets := self._targets.get(filter):
             for kind, node in ((DEVICE, client_id), (APP, application_suffix(client_id))):
                 if node in targets.get(kind, ()):
@@ -83,7 +82,7 @@ class PendingRoutes:
         rows = self._by_age.get(partition, ())
         while rows and rows[0][0] < version:
             offset, filter, (kind, node) = rows.popleft()
-            # Else it has ended, or a newer record of the same route stands further back.
+            # Else it has ended, or a newer record of the same route follows.
             if self._targets.get(filter, {}).get(kind, {}).get(node) == offset:
                 self._drop(filter, kind, node)
 

@@ -1,4 +1,4 @@
-"""The `routes` headers of what a thread publishes (wills, delayed messages), behind the barrier of I2."""
+"""The `routes` headers of messages that a thread publishes, behind the barrier of I2."""
 
 from __future__ import annotations
 
@@ -21,23 +21,17 @@ _Answer = tuple[list[Header | RoutesTooLargeError | None], Header]
 
 
 class RouteHeaders:
-    """Asks the event loop, which owns the fresh routes."""
+    """Asks the event loop, which owns the pending routes."""
 
     def __init__(
-        self, view: SubscriptionView, fresh: PendingRoutes, read_header: Callable[[], Header] | None = None
+        self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header] | None = None
     ) -> None:
-        """Prepare to ask.
-
-        Args:
-            view: Brings the gateway's view of the subscription log up to date.
-            fresh: The fresh routes.
-            read_header: Tells how far that log has been read, as a header of retained records.
-        """
+        """Args: `read_header` returns the tail's positions, as a header of retained records."""
         self._view = view
-        self._fresh = fresh
+        self._pending = pending
         self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))
         self.subscriptions_read = retained_record.subscriptions_header({})
-        """The same as of the last answer."""
+        """The tail's positions at the last call of `of`."""
         self._loop = asyncio.get_running_loop()
 
     def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | RoutesTooLargeError | None]:
@@ -47,7 +41,7 @@ class RouteHeaders:
 
         Raises:
             KafkaException: Kafka does not answer.
-            KafkaNotReadyError: The gateway's view of the log is not to be had.
+            KafkaNotReadyError: The tail does not catch up.
         """
         if not messages:
             return []
@@ -63,7 +57,7 @@ class RouteHeaders:
         return headers
 
     def close(self) -> None:
-        """Let go of Kafka, when the thread has ended."""
+        """Close the Kafka client, after the thread has ended."""
         self._view.close()
 
     def _headers(
@@ -72,7 +66,7 @@ class RouteHeaders:
         left = _BATCH_BYTES
         for topic, qos, size in messages:
             try:
-                header = self._fresh.header(
+                header = self._pending.header(
                     topic, qos, min(room_for_routes(size), max(left, SMALL_HEADER_BYTES))
                 )
             except RoutesTooLargeError as error:
@@ -88,5 +82,5 @@ def _answer(
 ) -> None:
     try:
         future.set_result(ask())
-    except Exception as error:  # the thread that waits has to hear of it
+    except Exception as error:  # raised in the waiting thread
         future.set_exception(error)

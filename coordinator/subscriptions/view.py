@@ -1,7 +1,4 @@
-"""What a dispatcher knows of members, brought up to date: the barrier of I2, for a thread.
-
-Whoever subscribed before a message was published is known when the message is dispatched, and whoever left is not.
-"""
+"""The barrier of I2 for a thread: after `catch_up`, every acknowledged subscription change is known."""
 
 from __future__ import annotations
 
@@ -10,23 +7,28 @@ import threading
 from collections.abc import Callable
 
 from coordinator.subscriptions.groups import ShareGroups
-from coordinator.subscriptions.tail import SubscriptionTail
 from kafkaio import Kafka
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
+from kafkaio.tail import LogTail
 
 _FAILOVER = 20.0  # seconds to get the end offsets; waiting for a new leader is cheaper than a reload
-_PATIENCE = 10.0  # seconds for the tail to get there
-_LOOK = 0.1  # seconds between looks at whether to stop
+_CATCH_UP = 10.0  # seconds for the tail to reach them
+_POLL = 0.1  # seconds between checks for shutdown
 
 
 class SubscriptionView:
     """The groups as of the subscription log's end."""
 
     def __init__(
-        self, kafka: Kafka, topic: str, partitions: int, tail: SubscriptionTail, groups: ShareGroups,
+        self,
+        kafka: Kafka,
+        topic: str,
+        partitions: int,
+        tail: LogTail,
+        groups: ShareGroups,
         is_stopping: Callable[[], bool],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.groups = groups
         self._topic, self._partitions = topic, partitions
         self._tail = tail
@@ -35,21 +37,21 @@ class SubscriptionView:
         self._offsets = Offsets(kafka, timeout=_FAILOVER, is_cancelled=is_stopping)
 
     def catch_up(self) -> None:
-        """Wait until all is known that stands in the log now.
+        """Wait until the tail has reached the current end of the log.
 
         Raises:
             KafkaException: Kafka does not answer.
-            KafkaNotReadyError: The gateway's tail does not get there, or all is about to stop.
+            KafkaNotReadyError: The tail does not catch up, or the caller is stopping.
         """
         ends = self._offsets.ends(self._topic, self._partitions)
         reached = threading.Event()
         self._loop.call_soon_threadsafe(self._tail.when_reached, ends, reached.set)
         waited = 0.0
-        while not reached.wait(_LOOK):
-            waited += _LOOK
-            if self._is_stopping() or waited > _PATIENCE:
+        while not reached.wait(_POLL):
+            waited += _POLL
+            if self._is_stopping() or waited > _CATCH_UP:
                 raise KafkaNotReadyError("The reader of the subscription log is not catching up")
 
     def close(self) -> None:
-        """Let go of the client."""
+        """Close the Kafka client."""
         self._offsets.close()

@@ -1,6 +1,5 @@
-"""Shared subscriptions of persistent APPLICATIONs, each group a Kafka consumer group on an entity (docs/adr/0014).
+"""Share groups of persistent APPLICATIONs: each is a consumer group on a shared-subscription topic (ADR 14).
 
-`entities` finds the Kafka topics that are shared, `members` knows who is
-connected here, `dispatch` chooses (pure), `dispatcher` is the thread that writes what was chosen, `shares` has one for
-each group.
+`service` handles the requests of edges, `start_offsets` initializes a group, `members` holds the connected members,
+`dispatch` decodes and deduplicates, and `dispatcher` writes the deliveries.
 """

@@ -1,7 +1,6 @@
-"""What stands in an entity, and who gets it: the pure core of a dispatcher. It knows no Kafka and no clock.
+"""Decodes and deduplicates the records of a shared-subscription topic. No I/O.
 
-Which of the members, is for the group's strategy (coordinator/shares/strategies.py). What is chosen, and each
-partition's state after it, are to be committed together; if they are not, make both anew from what was committed.
+A partition's state is committed together with its deliveries, and reloaded if the transaction fails.
 """
 
 from __future__ import annotations
@@ -19,26 +18,26 @@ from coordinator.shares.strategies import Origin
 
 
 @dataclass(frozen=True, slots=True)
-class EntityMessage:
-    """A message that is no repeat."""
+class GroupMessage:
+    """A message that is not a duplicate."""
 
     source: int
     """Its new source partition (contracts.application_shares.source_of)."""
     offset: int
-    """Where it stands in its partition of the entity."""
+    """In the shared-subscription topic."""
     qos: int
     """As published."""
     value: bytes
     headers: RecordHeaders
     origin: Origin
-    """What a strategy may look at."""
+    """The strategy's input."""
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """A message and who gets it."""
+    """A message and its recipient."""
 
-    message: EntityMessage
+    message: GroupMessage
     member: Member
 
     @property
@@ -48,8 +47,8 @@ class Delivery:
 
 
 @dataclass
-class EntityPartition:
-    """One partition of an entity, as far as it is dispatched to one group."""
+class GroupPartition:
+    """One group's progress in one partition."""
 
     number: int
     source: int
@@ -57,13 +56,13 @@ class EntityPartition:
     """Everything before this offset is dispatched."""
     marks: EntityMarks = field(default_factory=EntityMarks)
     unreadable: int = 0
-    """Records of no known form."""
+    """The number of invalid records."""
 
-    def take(self, offset: int, value: bytes | None, headers: RecordHeaders) -> EntityMessage | None:
-        """Take the next record; None for a repeat, or what is no message."""
+    def take(self, offset: int, value: bytes | None, headers: RecordHeaders) -> GroupMessage | None:
+        """Take the next record; None for a duplicate, a probe or an invalid record."""
         self.next_offset = offset + 1
         if is_answer(headers):
-            return None  # The router asks itself how far it has written.
+            return None
         try:
             route = decode_route(headers)
             record = publish_record.decode(route.topic.encode(), b"", headers)
@@ -73,4 +72,4 @@ class EntityPartition:
         if self.marks.is_repeat(route.partition, route.offset):
             return None
         origin = Origin(record.client_id, route.topic, record.node)
-        return EntityMessage(self.source, offset, record.qos, value or b"", headers, origin)
+        return GroupMessage(self.source, offset, record.qos, value or b"", headers, origin)

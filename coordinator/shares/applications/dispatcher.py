@@ -1,24 +1,25 @@
-"""Dispatches one APPLICATION share group's messages, from the partitions assigned here to the members connected here.
+"""Dispatches one APPLICATION share group's messages, from the partitions assigned here to the members served here.
 
 The deliveries and the group's offsets are one transaction. Without a member the dispatcher leaves the group, and
-messages wait in the shared-subscription topic or go to other gateways.
+messages wait in the shared-subscription topic or go to other coordinators.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import chain
 
 from contracts import shared_record
 from contracts.application_shares import EntityMarks, consumer_group, share_target, source_of
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import ShareFilter
-from coordinator.shares.applications.dispatch import Delivery, EntityMessage, EntityPartition
+from coordinator.context import CoordinatorContext
+from coordinator.node_topics import node_topic
+from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
-from coordinator.shares.strategies import Strategies
 from kafkaio import (
     Kafka,
     Message,
@@ -26,91 +27,70 @@ from kafkaio import (
     TopicPartition,
 )
 from kafkaio.clients import new_admin
-from kafkaio.destinations import Destinations
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
-from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_IDLE = 0.2  # seconds that a poll may wait; how soon the partitions are free for other gateways depends on it
+_IDLE = 0.2  # seconds that a poll may wait; how soon the partitions are free for other nodes depends on it
 _DESCRIBE = 5.0  # seconds for Kafka to describe the topic
 
 
-@dataclass(frozen=True)
-class EntitySetting:
-    """What all dispatchers of a gateway work with."""
-
-    kafka: Kafka
-    topics: KafkaTopics
-    node: str
-    name: str
-    """Under which it is a member of consumer groups."""
-    session_timeout_ms: int
-    properties: Mapping[str, str]
-    """Settings of applications' topics."""
-    counters: Counters
-    strategies: Strategies
-    """By which members are chosen."""
-    destinations: Destinations
-
-
-class EntityDispatcher(Role[EntityPartition]):
+class GroupDispatcher(Role[GroupPartition]):
     """For one group; it runs until its worker is stopped."""
 
     def __init__(
-        self, setting: EntitySetting, share: ShareFilter, members: Members, before: EntityDispatcher | None
+        self,
+        context: CoordinatorContext,
+        share: ShareFilter,
+        members: Members,
+        previous: GroupDispatcher | None,
     ) -> None:
-        """Begin.
-
-        Args:
-            setting: The gateway's.
-            share: The group and its filter.
-            members: Those of them that are here.
-            before: The group's last dispatcher here, which may not have ended yet.
-        """
-        self._setting = setting
+        """Start. `previous` is the group's last dispatcher here, which may not have stopped yet."""
+        self._context = context
         self._name = f"$share/{share.group}/{share.filter}"
         target = share_target(share.filter)
-        self._topic = setting.topics.application_share_prefix + target
-        group = consumer_group(setting.topics.prefix, share.group, target)
+        self._topic = context.topics.application_share_prefix + target
+        group = consumer_group(context.topics.prefix, share.group, target)
         self._share = share
         self._members = members
         self._loop = asyncio.get_running_loop()
-        self._strategy = setting.strategies.of(self._name)
+        self._strategy = context.config.strategies.of(self._name)
         spec = GroupSpec(
             name=f"Dispatcher of {self._name}",
-            kafka=setting.kafka,
+            kafka=context.kafka,
             group=group,
             topic=self._topic,
-            client_id=setting.name,
-            session_timeout_ms=setting.session_timeout_ms,
-            transactional_id=lambda _: f"{group}@{setting.node}",
+            client_id=context.member,
+            session_timeout_ms=context.session_timeout_ms,
+            transactional_id=lambda _: f"{group}@{context.node}",
         )
-        self.worker: GroupWorker[EntityPartition] = GroupWorker(spec, self, before.worker if before else None)
+        self.worker: GroupWorker[GroupPartition] = GroupWorker(
+            spec, self, previous.worker if previous else None
+        )
         self.worker.start()
 
-    def load(self, takeover: Takeover) -> EntityPartition:
+    def load(self, takeover: Takeover) -> GroupPartition:
         """See `Role`."""
         number, committed = takeover.partition, takeover.committed
         begin = takeover.resume_offset(committed.offset, may_replay=True)
-        source = source_of(_topic_id(self._setting.kafka, self._topic), self._share.group, number)
-        return EntityPartition(number, source, begin, _marks(committed.metadata))
+        source = source_of(_topic_id(self._context.kafka, self._topic), self._share.group, number)
+        return GroupPartition(number, source, begin, _marks(committed.metadata))
 
-    def idle_seconds(self, states: Collection[EntityPartition]) -> float:
+    def idle_seconds(self, states: Collection[GroupPartition]) -> float:
         """See `Role`."""
         del states
         return _IDLE
 
-    def process(self, batch: GroupBatch[EntityPartition]) -> None:
+    def process(self, batch: GroupBatch[GroupPartition]) -> None:
         """See `Role`."""
         if not batch.records:
             return
         partitions = [batch.states[number] for number in batch.records]
-        with self._members.round() as connected:
+        with self._members.batch() as connected:
             if not connected:
                 self.worker.stopping.set()  # the next member starts a new dispatcher
                 return
@@ -134,16 +114,24 @@ class EntityDispatcher(Role[EntityPartition]):
         self._loop.call_soon_threadsafe(self._count, len(chosen), unreadable)
 
     def _reachable(self, members: Sequence[Member]) -> list[Member]:
-        """The members whose Kafka topic is available (I11). If there is none, the messages stay where they are."""
-        setting = self._setting
-        topics = {one: setting.topics.of_application(one.client_id, setting.properties) for one in members}
-        unavailable = setting.destinations.unavailable(topics.values())
-        if reachable := [one for one, topic in topics.items() if topic.name not in unavailable]:
+        """The members whose Kafka topics are available (I11). If there is none, the messages stay where they are."""
+        topics, properties = self._context.topics, self._context.application_properties
+        needed = {
+            one: (
+                topics.of_application(one.client_id, properties),
+                node_topic(topics, one.node, KafkaTopics.share_downlink),
+            )
+            for one in members
+        }
+        unavailable = self._context.destinations.unavailable(chain.from_iterable(needed.values()))
+        if reachable := [
+            one for one in members if not any(topic.name in unavailable for topic in needed[one])
+        ]:
             return reachable
         raise KafkaNotReadyError(f"No member's Kafka topic is available, such as {min(unavailable)}")
 
     def _write(self, transaction: Transaction, delivery: Delivery) -> None:
-        message, member, topics = delivery.message, delivery.member, self._setting.topics
+        message, member, topics = delivery.message, delivery.member, self._context.topics
         is_direct = not delivery.is_into_session
         headers = shared_record.encode_dispatched(
             message.headers,
@@ -152,17 +140,15 @@ class EntityDispatcher(Role[EntityPartition]):
             self._name,
             member.client_id if is_direct else None,
         )
-        topic = (
-            topics.share_downlink(self._setting.node) if is_direct else topics.application(member.client_id)
-        )
+        topic = topics.share_downlink(member.node) if is_direct else topics.application(member.client_id)
         transaction.produce(topic, message.value, b"%d" % message.source, headers)
 
     def _count(self, deliveries: int, unreadable: int) -> None:
-        self._setting.counters.application_shared_deliveries += deliveries
-        self._setting.counters.poison_records += unreadable
+        self._context.counters.application_shared_deliveries += deliveries
+        self._context.counters.poison_records += unreadable
 
 
-def _take(partition: EntityPartition, records: Iterable[Message]) -> Iterator[EntityMessage]:
+def _take(partition: GroupPartition, records: Iterable[Message]) -> Iterator[GroupMessage]:
     for record in records:
         _, offset = position_of(record)
         if (message := partition.take(offset, record.value(), record_headers(record))) is not None:

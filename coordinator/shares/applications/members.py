@@ -1,9 +1,9 @@
-"""Who of a group is connected here: the event loop writes it, the dispatcher's thread reads it."""
+"""A group's members at this coordinator's edges. The event loop writes them; the dispatcher's thread reads them."""
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -16,52 +16,46 @@ class Member:
     qos: int
     """The QoS granted."""
     node: str
-    """The gateway that it is connected to, which is this one."""
+    """The node that it is connected to."""
 
 
 class Members:
-    """The members of one group, and whether any of them may just be chosen."""
+    """The members of one group, and whether a batch is being dispatched to them."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._members: dict[str, Member] = {}
-        self._is_round = False
-        self._settled: list[Callable[[], None]] = []
+        self._members: dict[Hashable, Member] = {}
+        self._is_dispatching = False
+        self._settled: list[Callable[[], object]] = []
 
     def __bool__(self) -> bool:
         return bool(self._members)
 
-    def put(self, member: Member) -> None:
-        """One has come, or has subscribed once more."""
+    def put(self, connection: Hashable, member: Member) -> None:
+        """Add or replace a connection's membership."""
         with self._lock:
-            self._members[member.client_id] = member
+            self._members[connection] = member
 
-    def remove(self, client_id: str, settled: Callable[[], None]) -> None:
-        """One has gone, and is chosen no more.
-
-        Args:
-            client_id: Who.
-            settled: Called when all that was chosen for it before is in Kafka, or never will be; perhaps in the
-                dispatcher's thread.
-        """
+    def remove(self, connection: Hashable, settled: Callable[[], object]) -> None:
+        """Remove a member. `settled` is called, in either thread, once no running batch can write for it."""
         with self._lock:
-            self._members.pop(client_id, None)
-            if self._is_round:
+            self._members.pop(connection, None)
+            if self._is_dispatching:
                 self._settled.append(settled)
                 return
         settled()
 
     @contextmanager
-    def round(self) -> Iterator[tuple[Member, ...]]:
-        """Who may be chosen within the block, which ends when that is in Kafka."""
+    def batch(self) -> Iterator[tuple[Member, ...]]:
+        """The members for one batch, which must be committed or aborted within the block."""
         with self._lock:
-            self._is_round = True
+            self._is_dispatching = True
             members = tuple(self._members.values())
         try:
             yield members
         finally:
             with self._lock:
-                self._is_round = False
+                self._is_dispatching = False
                 waiting, self._settled = self._settled, []
             for settled in waiting:
                 settled()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pydantic import field_validator
 
 from configuration.sections.gateway import MqttSection
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
+from edge.gateway.settings.denied_filters import DeniedFilters
 
 
 class MqttSettings(MqttSection):

@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import field_validator
 
 from configuration.sections.gateway import TopicSection
-from edge.gateway.subscriptions.auto_subscribe import AutoSubscription, parse_rules
+from edge.gateway.settings.auto_subscribe import AutoSubscription, parse_rules
 
 
 class TopicSettings(TopicSection):

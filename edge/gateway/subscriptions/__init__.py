@@ -1,5 +1,5 @@
-"""Changes to the subscriptions of this gateway's clients.
+"""The subscriptions of this node's clients. `subscribing` is the entry point.
 
 `work_queue` orders and paces each connection's changes, `packet_handler` applies SUBSCRIBE and UNSUBSCRIBE, `registry`
-updates the gateway's memory, and `writer` updates Kafka.
+updates the node's memory, and `writer` updates Kafka.
 """

@@ -1,7 +1,6 @@
-"""This gateway's own clients' subscriptions: from a filter to everyone here who holds it.
+"""The subscriptions of this node's clients, by filter. No I/O.
 
-Pure data. A routed record names the filter that matched, so delivery is one look-up. What else here matches its topic
-is found as the router finds it: one look-up for each shape in use.
+A routed record names its filter, so delivery is one lookup. Finding all filters of a topic takes one per shape in use.
 """
 
 from __future__ import annotations
@@ -18,8 +17,8 @@ from contracts.topics import Shape, candidate_keys, shape_of
 Subscriber = TypeVar("Subscriber")
 
 _NOBODY: Mapping[object, Subscription]
-_REMEMBERED = 10_000  # topics whose filters are kept until a filter comes or goes
-_LONGEST_REMEMBERED = 512  # characters of such a topic, so that they are some MB at most
+_CACHED_TOPICS = 10_000  # topics whose matches are cached until a filter is added or removed
+_LONGEST_CACHED = 512  # characters of such a topic, which bounds the cache to a few MB
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +28,7 @@ class Subscription:
     qos: int
     """Maximum QoS granted."""
     no_local: bool = False
-    """Not to be sent what the client itself published."""
+    """Skip the client's own publishes."""
     retain_as_published: bool = False
     """Keep the RETAIN flag as published."""
     subscription_id: int | None = None
@@ -41,13 +40,13 @@ class Subscription:
     """Whether an administrator made it, whatever the client's rules."""
 
     def is_newer_than(self, partition: int, offset: int) -> bool:
-        """Whether what stands there in `tbmq.msg.all` was published before the subscription was made."""
+        """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
         floors = self.floors
         return partition < len(floors) and offset <= floors[partition]
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]
-"""By what one client gets a message now; topic, the record's filter → as `LocalSubscriptions.counting`."""
+"""`LocalSubscriptions.counting` for one client."""
 
 _NOBODY = MappingProxyType({})
 
@@ -101,17 +100,17 @@ class LocalSubscriptions(Generic[Subscriber]):
         return self._filters.get(subscriber, ())
 
     def holders(self, filter: str) -> Mapping[Subscriber, Subscription]:
-        """Everyone here who holds a filter."""
+        """The local subscribers of a filter."""
         return self._by_filter.get(filter, _NOBODY)  # type: ignore[arg-type]
 
     def matching(self, topic: str) -> tuple[str, ...]:
-        """The filters that are held here and match a topic, those of share groups left out."""
+        """The filters that are held here and match a topic, excluding share groups."""
         found = self._matching.get(topic)
         if found is None:
             keys = () if is_group(topic) else candidate_keys(topic, self._shapes)
             found = tuple(key for key in keys if key in self._by_filter)
-            if len(topic) <= _LONGEST_REMEMBERED:
-                if len(self._matching) >= _REMEMBERED:
+            if len(topic) <= _LONGEST_CACHED:
+                if len(self._matching) >= _CACHED_TOPICS:
                     self._matching.clear()
                 self._matching[topic] = found
         return found
@@ -120,17 +119,16 @@ class LocalSubscriptions(Generic[Subscriber]):
         """A subscriber's subscriptions by which it gets a message, by filter.
 
         Args:
-            subscriber: Who.
-            topic: The message's; None if no filter counts but that by which it came.
-            filter: By which it came. What comes by a share group counts for that subscription alone; else all that
-                match do, as the record that came stands for those of the others.
+            subscriber: The recipient.
+            topic: The message's topic, or None to consider only `filter`.
+            filter: That of the routed record. A shared filter counts alone; any other stands for all that match.
         """
         filters = (filter,) if topic is None or is_group(filter) else self.matching(topic)
         holders = ((one, self.holders(one)) for one in filters)
         return {filter: held[subscriber] for filter, held in holders if subscriber in held}
 
     def _index(self, filter: str, change: int) -> None:
-        """A filter came, or is gone."""
+        """Count an added or removed filter."""
         self._matching.clear()
         shape = None if is_group(filter) else shape_of(filter)
         if shape is not None:

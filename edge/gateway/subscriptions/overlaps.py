@@ -1,7 +1,7 @@
-"""Overlapping filters: a message that matches several filters of one client is one message for it (docs/adr/0018).
+"""A message that matches several filters of one client is delivered once (ADR 18). No I/O.
 
-Its QoS is what the best of them allows, and it carries the identifiers of all. The router writes a record for each
-filter, one behind the other; the first brings the message to everyone who holds several, for all of them. Pure data.
+It gets the highest QoS and all subscription identifiers. The router writes consecutive records, one for each filter;
+the first serves every client that holds several.
 """
 
 from __future__ import annotations
@@ -21,8 +21,7 @@ class Together(NamedTuple):
     """Several subscriptions of one client, as if they were one."""
 
     subscription: Subscription
-    """The highest QoS [MQTT-3.3.4-2]; RETAIN as published where one of them wants that; no identifier, and No Local is
-    settled."""
+    """The highest QoS [MQTT-3.3.4-2], and Retain As Published if any has it. No Local is already applied."""
     identifiers: tuple[int, ...]
     """The identifiers of all that have one, equal ones too [MQTT-3.3.4-3], [MQTT-3.3.4-4]."""
 
@@ -30,16 +29,16 @@ class Together(NamedTuple):
 def together(
     matching: Iterable[Subscription], partition: int, offset: int, *, is_own: bool
 ) -> Together | None:
-    """Put together a client's subscriptions that match a message.
+    """Merge a client's subscriptions that match a message.
 
     Args:
-        matching: What the client asked for with filters that match.
-        partition: Of `tbmq.msg.all`, where the message stands.
-        offset: There.
+        matching: The subscriptions.
+        partition: The message's partition of `tbmq.msg.all`.
+        offset: Its offset.
         is_own: Whether the client itself published it.
 
     Returns:
-        None where none of them counts: each was made later, or does not want what is the client's own.
+        None if each is newer than the message, or excludes it by No Local.
     """
     qos, as_published, identifiers = -1, False, []
     for one in matching:
@@ -55,10 +54,9 @@ def together(
 
 
 class Overlaps(Generic[Subscriber]):
-    """Who gets a downlink's messages by more than one filter.
+    """Finds the clients that match a message by several filters.
 
-    Of each source partition it knows the newest message that matched several filters here: records of a source
-    partition come in order, so what is older has been brought by whoever wrote newer ones first.
+    Records of a source partition arrive in order, so it tracks only the newest such message of each.
     """
 
     def __init__(
@@ -72,8 +70,7 @@ class Overlaps(Generic[Subscriber]):
         """Look up a record that is new for its filter.
 
         Returns:
-            Client id → its subscriptions that match, for those who hold several; () for one who has the message
-            already. Put () for whoever is given it now.
+            Client id → matching subscriptions, for clients with several. The caller sets () once it has delivered.
         """
         filters = self._local.matching(route.topic)
         if len(filters) < 2:
@@ -91,11 +88,11 @@ class Overlaps(Generic[Subscriber]):
         self, by_filter: list[Mapping[Subscriber, Subscription]]
     ) -> dict[str, Sequence[Subscription]]:
         if len(by_filter) == 2 and by_filter[0].keys().isdisjoint(by_filter[1].keys()):
-            return {}  # somebody watches everything: that must cost the others little
+            return {}  # fast path for one subscriber to `#`
         by_filter.sort(key=len)
         once: set[Subscriber] = set()
         twice: set[Subscriber] = set()
-        # In the sets' own loops: the many who hold one filter cost next to nothing.
+        # Set operations keep clients with a single filter cheap.
         for holders in by_filter[:-1]:
             twice |= holders.keys() & once
             once |= holders.keys()

@@ -1,21 +1,26 @@
 """Applies SUBSCRIBE and UNSUBSCRIBE, and acknowledges them in the order received.
 
 A filter is delivered locally as soon as it is applied, and acknowledged only once Kafka has its record: from then on
-every gateway's barrier sees it (I2). A packet that exceeds a batch is acknowledged with its last part, so the retained
+every publish barrier sees it (I2). A packet that exceeds a batch is acknowledged with its last part, so the retained
 messages of earlier parts precede the SUBACK, as section 3.8.4 permits.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
 from contracts import session_event
+from contracts.link.port import Result
+from contracts.session_subscriptions import ended_together
+from contracts.shared_record import is_group
 from contracts.topics import is_exclusive
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
-from edge.gateway.subscriptions.exclusive import Exclusive, together, unwrapped
+from edge.gateway.settings.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
+from edge.gateway.subscriptions.floors import Floors
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.reading import Wish
 from edge.gateway.subscriptions.retained.service import Turn
@@ -24,7 +29,6 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
-from kafkaio import KafkaError, Message
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""
@@ -40,6 +44,7 @@ class _Request:
     subscriptions: Sequence[packets.Subscription] = ()
     identifier: int | None = None
     by_administrator: bool = False
+    floors_known: asyncio.Event | None = None
 
 
 @dataclass(slots=True)
@@ -73,22 +78,36 @@ class PacketHandler:
         writer: SubscriptionWriter,
         exclusive: Exclusive,
         denied: DeniedFilters,
+        floors: Floors,
     ) -> None:
         self._queues = queues
         self._registry = registry
-        self._retention = registry.retention
+        self._retained = registry.retained
         self._writer = writer
         self._exclusive = exclusive
         self._denied = denied
+        self._floors = floors
 
     def subscribe(
-        self, connection: Connection, packet: packets.Subscribe, answer: Answer, *, by_administrator: bool
+        self,
+        connection: Connection,
+        packet: packets.Subscribe,
+        answer: Answer | None,
+        *,
+        by_administrator: bool,
     ) -> None:
-        """Queue a SUBSCRIBE. Access rules and denied filters do not apply to an administrator."""
+        """Queue a SUBSCRIBE. Access rules and denied filters do not apply to an administrator.
+
+        Without an `answer` the client's next publishes do not wait for it, so it does not wait for floors either.
+        """
         wanted = packet.subscriptions
         filters = [one.filter for one in wanted]
         identifier = next(iter(packet.properties.subscription_identifiers), None)
-        request = _Request(filters, [one.qos for one in wanted], answer, wanted, identifier, by_administrator)
+        reasons = [one.qos for one in wanted]
+        request = _Request(filters, reasons, answer or (lambda _: None), wanted, identifier, by_administrator)
+        held = self._registry.local.view(connection)
+        if answer and not all(filter in held or is_group(filter) for filter in filters):
+            request.floors_known = self._floors.refresh()
         for span in slices(filters):
             self._queues.put(connection, self._subscribe, _Part(request, span), filters[span])
 
@@ -102,7 +121,7 @@ class PacketHandler:
         """End at most a batch of subscriptions at once, without notifying the client."""
         removed = [one for filter in filters for one in self._remove(connection, filter)]
         for filter in removed:
-            self._writer.delete(connection.client_id, filter, writes.expect())
+            self._writer.delete(connection, filter, writes.expect())
         self._writer.report_removed(connection, removed, writes.expect)
 
     def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
@@ -113,17 +132,19 @@ class PacketHandler:
         filters = [filter for part in parts for _, filter in part.accepted()]
         groups = [filter for filter in filters if is_application_share(connection, filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
+        awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
 
         async def look_up_first() -> None:
-            rejected = {
-                **await self._registry.shares.entities.refused(groups),
-                **await self._exclusive.refused(connection, self._registry.local.view(connection), claims),
-            }
+            rejected = await self._registry.shares.prepare(groups) | await self._exclusive.claim(
+                connection, claims
+            )
+            for known in awaited:
+                await known.wait()
             for part in parts:
                 part.reject(rejected)
             self._add_all(connection, parts, done)
 
-        if (groups or claims) and connection.core.state is not State.CLOSED:
+        if (groups or claims or awaited) and connection.core.state is not State.CLOSED:
             return look_up_first()
         for part in parts:  # lookups for a closed connection would delay the client's next one
             part.reject(dict.fromkeys(groups + claims, ReasonCode.UNSPECIFIED_ERROR))
@@ -131,18 +152,18 @@ class PacketHandler:
         return None
 
     def _add_all(self, connection: Connection, parts: list[_Part], done: Done) -> None:
-        def reported(error: KafkaError | None, _: Message) -> None:
-            if error is not None:
+        def reported(result: Result) -> None:
+            if result.error is not None:
                 for part in parts:
                     part.fail()
 
         turns, writes = self._begin(connection, parts, done)
-        floors = self._registry.marks.floors()
+        floors = self._registry.offsets.floors()
         added = []
         for part, turn in turns:
             for position, _ in part.accepted():
                 added.append(self._add(turn, part.request, position, floors, writes))
-            self._retention.asked(turn)
+            self._retained.asked(turn)
         self._writer.report_added(connection, added, partial(writes.expect, reported))
         writes.done()
 
@@ -163,7 +184,7 @@ class PacketHandler:
         )
         wish = None
         if connection.core.state is not State.CLOSED:
-            wish = self._retention.wish(turn, position, wanted, is_new=held is None)
+            wish = self._retained.wish(turn, position, wanted, is_new=held is None)
         self._registry.add(connection, subscription)
         durable = writes.expect(partial(self._written, request, position, wish))
         self._writer.put(connection, subscription, durable)
@@ -179,16 +200,16 @@ class PacketHandler:
                     part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
                 for one in ended:
                     durable = writes.expect(partial(self._written, part.request, position, None))
-                    self._writer.delete(connection.client_id, one, durable)
+                    self._writer.delete(connection, one, durable)
                 removed += ended
-            self._retention.asked(turn)
+            self._retained.asked(turn)
         self._writer.report_removed(connection, removed, writes.expect)
         writes.done()
 
     def _remove(self, connection: Connection, filter: str) -> list[str]:
         """Remove a filter and its exclusive claim from memory; returns those that were held."""
         held = self._registry.local.view(connection)
-        ended = [one for one in together(filter, held) if one in held] if filter in held else []
+        ended = [one for one in ended_together(filter, held) if one in held] if filter in held else []
         for one in ended:
             self._registry.remove(connection, one)
         return ended
@@ -196,11 +217,11 @@ class PacketHandler:
     def _begin(
         self, connection: Connection, parts: list[_Part], done: Done
     ) -> tuple[list[tuple[_Part, Turn]], PendingWrites]:
-        """Reserve each part's place in the order of acknowledgements, which `Retention` keeps."""
+        """Reserve each part's place in the order of acknowledgements, which `RetainedDelivery` keeps."""
         if connection.is_given_up:  # the session may already belong to another gateway (I7)
             for part in parts:
                 part.fail()
-        turns = [(part, self._retention.begin(connection)) for part in parts]
+        turns = [(part, self._retained.begin(connection)) for part in parts]
 
         def acknowledge(part: _Part) -> None:
             if part.span.stop == len(part.request.filters):
@@ -210,17 +231,15 @@ class PacketHandler:
 
         def written() -> None:
             for part, turn in turns:
-                self._retention.durable(turn, part.request.reasons, partial(acknowledge, part))
+                self._retained.durable(turn, part.request.reasons, partial(acknowledge, part))
 
         return turns, PendingWrites(written)
 
-    def _written(
-        self, request: _Request, position: int, wish: Wish | None, error: KafkaError | None, message: Message
-    ) -> None:
-        if error is not None:
+    def _written(self, request: _Request, position: int, wish: Wish | None, result: Result) -> None:
+        if result.error is not None:
             request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
         elif wish is not None:
-            self._retention.placed(wish, message)
+            self._retained.placed(wish, result)
 
 
 def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:

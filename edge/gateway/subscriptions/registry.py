@@ -1,4 +1,4 @@
-"""Adds and removes a subscription in all the gateway's in-memory structures. It writes nothing to Kafka."""
+"""Adds and removes a subscription in all in-memory structures. It writes no subscription record."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from contracts import session_event
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND
-from coordinator.shares.applications.shares import ApplicationShares
 from edge.gateway.connections.connection import Connection
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from edge.gateway.subscriptions.retained.service import Retention
+from edge.gateway.subscriptions.retained.service import RetainedDelivery
+from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.writer import PendingWrites, kind_of
 
 
@@ -25,9 +25,9 @@ class Registry:
     """The structures that must agree on which connection holds which filter."""
 
     local: LocalSubscriptions[Connection]
-    marks: DeduplicationOffsets
-    shares: ApplicationShares
-    retention: Retention
+    offsets: DeduplicationOffsets
+    shares: ShareMembers
+    retained: RetainedDelivery
 
     def get(self, connection: Connection, filter: str) -> Subscription | None:
         """A connection's subscription to exactly this filter."""
@@ -44,14 +44,14 @@ class Registry:
             wanted.by_administrator,
         )
         if self.local.add(connection, wanted.filter, options):
-            self.marks.hold(wanted.filter)
+            self.offsets.hold(wanted.filter)
         if is_application_share(connection, wanted.filter):
-            self.shares.join(connection.client_id, wanted.filter, wanted.qos)
+            self.shares.join(connection, wanted.filter, wanted.qos)
 
     def remove(self, connection: Connection, filter: str, writes: PendingWrites | None = None) -> None:
         """Stop delivering a held filter [MQTT-3.10.4-2]. `writes` also waits for a share dispatcher's last write."""
         if self.local.remove(connection, filter):
-            self.marks.forget(filter)
-        self.retention.ended(connection, filter)
+            self.offsets.forget(filter)
+        self.retained.ended(connection, filter)
         if is_application_share(connection, filter):
-            self.shares.leave(connection.client_id, filter, writes.add() if writes else lambda: None)
+            self.shares.leave(connection, filter, writes.add() if writes else lambda: None)

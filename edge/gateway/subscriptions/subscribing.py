@@ -6,25 +6,31 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
 
-from contracts import session_event, subscription_record
+from contracts import session_event
+from contracts.link.subscriptions import RemoveLeftovers
 from contracts.session_event import Granted
 from contracts.shared_record import is_group
 from contracts.topics import is_exclusive
-from coordinator.shares.applications.shares import ApplicationShares
-from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.registry import ConnectionRegistry
+from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.context import EdgeContext
+from edge.gateway.settings.denied_filters import DeniedFilters
+from edge.gateway.subscriptions.contradictions import Contradictions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.exclusive import Exclusive
+from edge.gateway.subscriptions.floors import Floors
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
 from edge.gateway.subscriptions.registry import Registry, is_application_share
-from edge.gateway.subscriptions.retained.service import Retention
+from edge.gateway.subscriptions.replies import ask
+from edge.gateway.subscriptions.retained.service import RetainedDelivery
+from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
-from edge.gateway.subscriptions.writer import PendingWrites, SendEvent, SubscriptionWriter
+from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
-from kafkaio.appender import Appender
+from telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]
 """Handles one batch of a connection's filters."""
@@ -35,43 +41,31 @@ class Subscribing:
 
     def __init__(
         self,
-        topic: str,
-        partitions: int,
-        node: str,
-        appender: Appender,
-        marks: DeduplicationOffsets,
+        context: EdgeContext,
         local: LocalSubscriptions[Connection],
-        tell: SendEvent,
-        shares: ApplicationShares,
-        denied: DeniedFilters,
-        claims: ExclusiveClaims,
-        retention: Retention,
-        *,
-        exclusive: bool = False,
+        offsets: DeduplicationOffsets,
+        connections: ConnectionRegistry,
+        events: SessionEvents,
+        watchdog: StallWatchdog,
+        retained: RetainedDelivery,
     ) -> None:
-        """Connect the components.
-
-        Args:
-            topic: The subscription log.
-            partitions: Its partition count.
-            node: This gateway.
-            appender: Writes the log's records.
-            marks: The deduplication offsets of held filters.
-            local: Which connection holds which filter.
-            tell: Appends a session's event for its owner.
-            shares: The share groups of APPLICATIONs.
-            denied: Filters that no client may subscribe to.
-            claims: The holders of exclusive filters.
-            retention: Sends retained messages.
-            exclusive: Whether clients may make exclusive subscriptions.
-        """
+        config, link = context.config, context.link
+        self._link, self._watchdog = link, watchdog
         self._queues = WorkQueues()
-        self._registry = registry = Registry(local, marks, shares, retention)
-        self._writer = writer = SubscriptionWriter(topic, partitions, node, appender, tell)
+        self._registry = registry = Registry(local, offsets, ShareMembers(link), retained)
+        self._writer = writer = SubscriptionWriter(config.node, link, events)
         self._exclusive = Exclusive(
-            claims, node, writer.put, registry.add, writer.delete, self._give_up, tell, is_enabled=exclusive
+            link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
         )
-        self._packets = PacketHandler(self._queues, registry, writer, self._exclusive, denied)
+        denied = DeniedFilters(config.denied_filters, config.denied_reason)
+        self._packets = PacketHandler(
+            self._queues, registry, writer, self._exclusive, denied, Floors(link, offsets)
+        )
+        self._contradictions = Contradictions(link, connections, local, self._renew)
+
+    async def remove_leftovers(self) -> None:
+        """Delete the clean-session subscriptions of the node's earlier incarnations. Await it before listening."""
+        await ask(self._link, RemoveLeftovers())
 
     def subscribe(
         self, connection: Connection, event: SubscribeReceived, answer: Answer | None = None
@@ -82,8 +76,9 @@ class Subscribing:
         """
 
         def confirm(reasons: list[int]) -> None:
-            connection.core.confirm_subscribe(event.packet.packet_id, reasons)
-            connection.changed()
+            if not connection.is_given_up:
+                connection.core.confirm_subscribe(event.packet.packet_id, reasons)
+                connection.changed()
 
         self._packets.subscribe(
             connection, event.packet, answer or confirm, by_administrator=answer is not None
@@ -94,7 +89,7 @@ class Subscribing:
     ) -> None:
         """Add automatic subscriptions, which get no SUBACK."""
         packet = packets.Subscribe(0, tuple(subscriptions))
-        self._packets.subscribe(connection, packet, lambda _: None, by_administrator=False)
+        self._packets.subscribe(connection, packet, None, by_administrator=False)
 
     def unsubscribe(
         self, connection: Connection, event: UnsubscribeReceived, answer: Answer | None = None
@@ -102,8 +97,9 @@ class Subscribing:
         """Remove subscriptions, and send UNSUBACK, or call `answer`, when their tombstones are durable."""
 
         def confirm(reasons: list[int]) -> None:
-            connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
-            connection.changed()
+            if not connection.is_given_up:
+                connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
+                connection.changed()
 
         self._packets.unsubscribe(connection, event.packet.filters, answer or confirm)
 
@@ -138,18 +134,6 @@ class Subscribing:
         self._in_batches(connection, list(stored), restore, pending.add())
         self.drop_unauthorized(connection, pending.done)
 
-    def renew(self, connection: Connection, filter: str) -> None:
-        """Rewrite the record of a held subscription that the log contradicts.
-
-        A gateway that resumes after a stall deletes the subscriptions of clients that have since moved here.
-        """
-        if (held := self._registry.get(connection, filter)) is None:
-            return
-        if is_exclusive(filter):
-            self._exclusive.claim_again(connection, filter)
-        else:
-            self._writer.put(connection, _stored_form(filter, held))
-
     def leave(self, connection: Connection, is_kept: bool, done: Done) -> None:
         """Release a closed connection's subscriptions, and delete them unless the session persists.
 
@@ -162,29 +146,32 @@ class Subscribing:
                     continue
                 self._registry.remove(connection, filter, writes)
                 if not is_kept:
-                    self._writer.delete(connection.client_id, filter, writes.expect())
+                    self._writer.delete(connection, filter, writes.expect())
                 elif is_group(filter) and not is_application_share(connection, filter):
                     self._writer.put(connection, _stored_form(filter, held), writes.expect(), online=False)
 
-        self._registry.retention.left(connection)
+        self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
         self._for_held_filters(
             connection, release, partial(self._writer.when_written, connection.client_id, done)
         )
 
-    def bury(self, keys: Iterable[bytes], done: Done) -> None:
-        """Delete the subscriptions that this node's previous incarnation left; calls back when durable."""
-        writes = PendingWrites(done)
-        for key in keys:
-            self._writer.delete(*subscription_record.decode_key(key), writes.expect())
-        writes.done()
-
     def stop(self) -> None:
         """Drop unfinished changes."""
         self._queues.stop()
         self._exclusive.stop()
+        self._contradictions.stop()
 
-    def _give_up(self, connection: Connection, filter: str) -> None:
+    def _renew(self, connection: Connection, filter: str) -> None:
+        self._watchdog.check()  # after a stall of this node, the log is right
+        if connection.is_given_up or (held := self._registry.get(connection, filter)) is None:
+            return
+        if is_exclusive(filter):
+            self._exclusive.claim_again(connection, filter)
+        else:
+            self._writer.put(connection, _stored_form(filter, held))
+
+    def _revoke(self, connection: Connection, filter: str) -> None:
         self._in_batches(connection, [filter], partial(self._packets.revoke, connection), lambda: None)
 
     def _for_held_filters(self, connection: Connection, apply: _Apply, done: Done) -> None:

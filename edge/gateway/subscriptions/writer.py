@@ -2,31 +2,18 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from contracts import subscription_record
-from contracts.kafka_topics import subscription_partition
+from contracts.link.port import FENCED, Done, Link, Log, Result
 from contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
+from contracts.session_subscriptions import portions_of, record_of
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
 from contracts.topics import is_exclusive
-from coordinator.sessions.answers import portions_of
-from coordinator.shares.memberships import record_of
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Appender, Durable
-
-log = logging.getLogger(__name__)
-
-SendEvent = Callable[[str, SessionEvent, Durable], None]
-"""Appends an event for the owner of a client id."""
-
-
-def log_rejection(error: KafkaError | None, _: Message) -> None:
-    """The delivery callback of a record that nobody waits for."""
-    if error is not None:
-        log.warning("Kafka rejected a subscription record: %s", error)
+from edge.gateway.connections.session_events import SessionEvents
 
 
 def kind_of(connection: Connection) -> str:
@@ -46,17 +33,16 @@ class PendingWrites:
         self._finished = finished
         self._left = 1
 
-    def expect(self, report: Durable | None = None) -> Durable:
-        """The delivery callback for one more record; it passes the outcome on to `report`."""
+    def expect(self, report: Done | None = None) -> Done:
+        """The callback for one more record; it passes the result on to `report`."""
         self._left += 1
 
-        def durable(error: KafkaError | None, message: Message) -> None:
-            log_rejection(error, message)
+        def written(result: Result) -> None:
             if report is not None:
-                report(error, message)
+                report(result)
             self.done()
 
-        return durable
+        return written
 
     def add(self) -> Callable[[], None]:
         """The callback for one more operation that is not a record."""
@@ -73,52 +59,60 @@ class PendingWrites:
 class SubscriptionWriter:
     """Appends records, and tracks which clients have any in flight."""
 
-    def __init__(self, topic: str, partitions: int, node: str, appender: Appender, send: SendEvent) -> None:
-        self._topic, self._partitions, self._node = topic, partitions, node
-        self._appender = appender
-        self._send = send
+    def __init__(self, node: str, link: Link, events: SessionEvents) -> None:
+        self._node, self._link, self._events = node, link, events
         self._in_flight = PendingRecords()
 
     def put(
         self,
         connection: Connection,
         subscription: Subscription,
-        durable: Durable = log_rejection,
+        done: Done | None = None,
         *,
         online: bool = True,
     ) -> None:
         """Write a subscription's record."""
-        client_id = connection.client_id
-        record = record_of(client_id, self._node, subscription, kind_of(connection), online=online)
-        self._append(client_id, subscription.filter, subscription_record.encode_value(record), durable)
+        record = record_of(connection.client_id, self._node, subscription, kind_of(connection), online=online)
+        self._append(connection, subscription.filter, subscription_record.encode_value(record), done)
 
-    def delete(self, client_id: str, filter: str, durable: Durable = log_rejection) -> None:
+    def delete(self, connection: Connection, filter: str, done: Done | None = None) -> None:
         """Write a subscription's tombstone."""
-        self._append(client_id, filter, None, durable)
+        self._append(connection, filter, None, done)
 
     def report_added(
-        self, connection: Connection, added: Sequence[Subscription], expect: Callable[[], Durable]
+        self, connection: Connection, added: Sequence[Subscription], expect: Callable[[], Done]
     ) -> None:
         """Notify a persistent session's owner; `expect` supplies the callback of each event."""
-        handle = connection.handle
-        if handle is not None and handle.is_persistent:
+        if kind_of(connection) != NODE_KIND:
             for portion in portions_of(tuple(added)):
-                self._send(handle.client_id, Subscribed(self._node, handle.id, portion), expect())
+                self._report(connection, Subscribed(self._node, connection.id, portion), expect())
+
+    def report_claim(self, connection: Connection, claim: Subscription, done: Done) -> None:
+        """Notify the owner of an exclusive filter, which it tracks even for a clean session."""
+        self._report(connection, Subscribed(self._node, connection.id, (claim,)), done)
 
     def report_removed(
-        self, connection: Connection, removed: Sequence[str], expect: Callable[[], Durable]
+        self, connection: Connection, removed: Sequence[str], expect: Callable[[], Done]
     ) -> None:
-        """The same for one batch of removed filters. The owner also tracks a clean session's exclusive filters."""
-        handle = connection.handle
-        if removed and handle is not None and (handle.is_persistent or any(map(is_exclusive, removed))):
-            self._send(handle.client_id, Unsubscribed(self._node, handle.id, tuple(removed)), expect())
+        """Notify the owner of one batch of removed filters, if it tracks any of them."""
+        if removed and (kind_of(connection) != NODE_KIND or any(map(is_exclusive, removed))):
+            self._report(connection, Unsubscribed(self._node, connection.id, tuple(removed)), expect())
 
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
         """Call back once none of a client's subscription records is in flight."""
         self._in_flight.when_none(client_id, written)
 
-    def _append(self, client_id: str, filter: str, value: bytes | None, durable: Durable) -> None:
-        key = subscription_record.encode_key(client_id, filter)
-        partition = subscription_partition(filter, self._partitions)
-        durable = self._in_flight.begin(client_id, durable)
-        self._appender.enqueue(self._topic, value, key, [], durable, partition)
+    def _report(self, connection: Connection, event: SessionEvent, done: Done) -> None:
+        self._events.send(connection.client_id, event, partial(_written, connection, done))
+
+    def _append(self, connection: Connection, filter: str, value: bytes | None, done: Done | None) -> None:
+        key = subscription_record.encode_key(connection.client_id, filter)
+        done = self._in_flight.begin(connection.client_id, partial(_written, connection, done))
+        self._link.append(Log.SUBSCRIPTIONS, key, value, done=done, connection_id=connection.id)
+
+
+def _written(connection: Connection, done: Done | None, result: Result) -> None:
+    if result == FENCED:  # it may overtake the request to disconnect
+        connection.is_given_up = True
+    if done is not None:
+        done(result)

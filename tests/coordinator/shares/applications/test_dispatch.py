@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contracts.application_shares import EntityMarks
 from contracts.probe_record import PROBE_KEY
-from coordinator.shares.applications.dispatch import Delivery, EntityMessage, EntityPartition
+from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
 from coordinator.shares.strategies import UNKNOWN, Origin
 
@@ -20,12 +20,12 @@ def headers(source: tuple[int, int], qos: bytes = b"1", filter: str = "t") -> li
     ]
 
 
-def message(number: int, qos: int = 1) -> EntityMessage:
-    return EntityMessage(1, number, qos, b"", (), UNKNOWN)
+def message(number: int, qos: int = 1) -> GroupMessage:
+    return GroupMessage(1, number, qos, b"", (), UNKNOWN)
 
 
 def test_take() -> None:
-    partition = EntityPartition(2, 77, 10, EntityMarks({0: 5}))
+    partition = GroupPartition(2, 77, 10, EntityMarks({0: 5}))
     taken = [
         partition.take(10, b"old", headers((0, 5))),
         partition.take(11, b"new", headers((0, 6), b"2")),
@@ -36,8 +36,8 @@ def test_take() -> None:
         partition.take(17, None, headers((1, 0))),
     ]
     origin = Origin("p", "t", "gw1")
-    assert taken[1] == EntityMessage(77, 11, 2, b"new", headers((0, 6), b"2"), origin)
-    assert taken[6] == EntityMessage(77, 17, 1, b"", headers((1, 0)), origin)
+    assert taken[1] == GroupMessage(77, 11, 2, b"new", headers((0, 6), b"2"), origin)
+    assert taken[6] == GroupMessage(77, 17, 1, b"", headers((1, 0)), origin)
     assert [taken[i] for i in (0, 2, 3, 4, 5)] == [None] * 5
     assert (partition.next_offset, partition.marks, partition.unreadable) == (
         18,

@@ -12,8 +12,8 @@ from contracts import subscription_record
 from contracts.session_event import SessionEvent
 from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
 from edge.gateway.connections.connection import Connection
+from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.mqtt import packets

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 
 from contracts.topics import validate_filter
+from edge.gateway.settings.auto_subscribe import AutoSubscription, subscriptions_for
 from edge.gateway.settings.config import GatewayConfig
-from edge.gateway.subscriptions.auto_subscribe import AutoSubscription, subscriptions_for
 from edge.mqtt.packets import Subscription
 
 NAMES = st.text(

@@ -6,7 +6,7 @@ import pytest
 from pydantic import ValidationError
 
 from edge.gateway.settings.config import GatewayConfig
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
+from edge.gateway.settings.denied_filters import DeniedFilters
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,8 @@ from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
 from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained import service as retention
 from edge.gateway.subscriptions.subscribing import Subscribing

@@ -1,7 +1,7 @@
-"""Rules by which clients are subscribed without asking; pure.
+"""Rules that subscribe clients automatically.
 
-A rule's filter may name the client: `${clientid}`, `${username}`. What stands there must stay within its level, so a
-client whose id is `#` or `a/b`, or which has no user name, is not subscribed by such a rule.
+A filter may contain `${clientid}` and `${username}`. A rule is skipped for a client whose value is missing or is not a
+single topic level, such as `#` or `a/b`.
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ class AutoSubscription(BaseModel):
         return self
 
     def subscription(self, client_id: str, user_name: str | None) -> Subscription | None:
-        """What a client is subscribed to by this rule; None when the rule is not for it."""
+        """A client's subscription; None if the rule does not apply."""
         for placeholder, value in ((_CLIENT_ID, client_id), (_USER_NAME, user_name)):
             if placeholder in self.filter and not stays_within_level(value or ""):
                 return None
-        # Each once, and not again what a value brings: a client id may well be "${username}".
+        # Substitute in one pass: a client id may itself be "${username}".
         filter = (user_name or "").join(
             part.replace(_CLIENT_ID, client_id) for part in self.filter.split(_USER_NAME)
         )
@@ -83,7 +83,7 @@ def parse_rules(text: str) -> Any:
 def subscriptions_for(
     rules: Sequence[AutoSubscription], client_id: str, user_name: str | None
 ) -> Iterator[Subscription]:
-    """What a client is subscribed to; a rule that is not for it is logged."""
+    """A client's automatic subscriptions; skipped rules are logged."""
     for rule in rules:
         wanted = rule.subscription(client_id, user_name)
         if wanted is not None:
@@ -91,5 +91,8 @@ def subscriptions_for(
         else:
             log.warning(
                 "client %r (user %r) is not subscribed to %s: that would not stay within a level",
-                client_id[:80], (user_name or "")[:80], rule.filter, extra={"client": client_id},
-            )  # fmt: skip
+                client_id[:80],
+                (user_name or "")[:80],
+                rule.filter,
+                extra={"client": client_id},
+            )

@@ -1,4 +1,4 @@
-"""Filters that nobody may subscribe to, by name, until clients have permissions of their own."""
+"""Filters that nobody may subscribe to."""
 
 from __future__ import annotations
 
@@ -9,17 +9,14 @@ from edge.mqtt.reason_codes import ReasonCode
 
 
 class DeniedFilters:
-    """A set of filters, each of which is refused alone, in a share group, and as an exclusive one.
-
-    They are compared character by character: a wildcard in one stands for itself, and another filter that matches the
-    same topics is not refused.
+    """Rejects exactly these filters, also in their shared and exclusive forms. Wildcards are compared literally.
 
     Args:
         text: The filters, with commas between them.
-        reason: The reason code for SUBACK; MQTT 3.x has but one.
+        reason: The reason code for SUBACK; MQTT 3.x has only one.
 
     Raises:
-        TopicError: One of them is no filter.
+        TopicError: One of them is invalid.
     """
 
     def __init__(self, text: str, reason: int = ReasonCode.NOT_AUTHORIZED) -> None:
@@ -29,7 +26,7 @@ class DeniedFilters:
             validate_filter(filter)
 
     def among(self, filters: Iterable[str]) -> Mapping[str, int]:
-        """Those that are refused, with the reason code for SUBACK."""
+        """Those that are rejected, with the reason code for SUBACK."""
         if not self._filters:
             return {}
         return {filter: self._reason for filter in filters if self._is_denied(filter)}

@@ -1,0 +1,98 @@
+"""Starts a new group at the end of its shared-subscription topic, before its first SUBACK.
+
+Two coordinators may try at once. They use the same transactional id and check again after fencing, so only one commits.
+"""
+
+from __future__ import annotations
+
+import logging
+import shlex
+import time
+
+from contracts.application_shares import consumer_group, share_target
+from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.link.application_shares import ShareRejection, parse_group
+from contracts.topics import ShareFilter
+from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.members import committed_offsets
+from kafkaio.offsets import Offsets
+from kafkaio.transactions import fencing_producer, transaction
+
+log = logging.getLogger(__name__)
+
+_ANSWER = 5.0  # seconds for Kafka to answer
+_CACHED = 60.0  # seconds for which a successful lookup is reused
+_ATTEMPTS = 3  # an attempt fails when another coordinator fences it
+
+
+class StartOffsets:
+    """Checks and initializes groups. Any thread may call it."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topics = kafka, topics
+        self._valid_until: dict[str, float] = {}
+
+    def is_prepared(self, group: str) -> bool:
+        """Whether `prepare` has succeeded recently."""
+        return time.monotonic() < self._valid_until.get(group, 0.0)
+
+    def prepare(self, group: str) -> ShareRejection | None:
+        """Make sure that a group has committed offsets. Blocks."""
+        share, prefix = parse_group(group), self._topics.prefix
+        try:
+            exists = self.is_prepared(group) or self._initialize(share)
+        except (KafkaException, KafkaNotReadyError) as error:
+            log.warning("Rejected a subscription to %r: %s", group, error)
+            return ShareRejection.UNAVAILABLE
+        if exists:
+            self._valid_until[group] = time.monotonic() + _CACHED
+            return None
+        log.warning(
+            "Rejected a subscription to %r: it has no Kafka topic. Run `sluicemq share create --kafka %s%s %s`",
+            group,
+            self._kafka,
+            "" if prefix == DEFAULT_PREFIX else f" --topic-prefix {prefix}",
+            shlex.quote(share.filter),
+        )
+        return ShareRejection.NO_TOPIC
+
+    def _initialize(self, share: ShareFilter) -> bool:
+        """False if the group's topic does not exist."""
+        target = share_target(share.filter)
+        topic = self._topics.application_share_prefix + target
+        group = consumer_group(self._topics.prefix, share.group, target)
+        # A new client each time, because librdkafka caches that a topic is unknown.
+        consumer = new_consumer(self._kafka, {"group.id": group})
+        try:
+            found = consumer.list_topics(topic, timeout=_ANSWER).topics[topic]
+            if found.error is not None:
+                return False
+            partitions = len(found.partitions)
+            for attempt in range(1, _ATTEMPTS + 1):
+                if _has_offsets(consumer, topic, partitions):
+                    return True
+                try:
+                    self._commit_ends(consumer, topic, partitions, group)
+                except (KafkaException, KafkaNotReadyError):
+                    if attempt == _ATTEMPTS:
+                        raise
+            return True
+        finally:
+            consumer.close()
+
+    def _commit_ends(self, consumer: Consumer, topic: str, partitions: int, group: str) -> None:
+        producer = fencing_producer(self._kafka, f"{group}@begin")
+        if _has_offsets(
+            consumer, topic, partitions
+        ):  # an earlier attempt has committed by now, or never will
+            return
+        with Offsets(self._kafka, timeout=_ANSWER) as offsets:
+            starts = [TopicPartition(topic, *end) for end in offsets.ends(topic, partitions).items()]
+        with transaction(producer) as opened:
+            opened.send_offsets(starts, consumer.consumer_group_metadata())
+
+
+def _has_offsets(consumer: Consumer, topic: str, partitions: int) -> bool:
+    return any(one.offset >= 0 for one in committed_offsets(consumer, topic, range(partitions)))

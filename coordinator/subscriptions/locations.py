@@ -1,0 +1,66 @@
+"""The node that each subscription names. A tombstone has only a key, so this is how its node is found."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+_BUCKETS = 1 << 16
+_END, _AT = b"\xff", b"\xfe"  # neither occurs in UTF-8
+
+
+class Location(NamedTuple):
+    """Where the log places a subscription whose client is not marked offline."""
+
+    node: str
+    is_clean: bool
+
+
+class Locations:
+    """A map from UTF-8 record keys to locations. The event loop changes it; any thread may call `get`.
+
+    It covers the whole cluster, so it avoids an object per entry, which would triple its size. Each hash bucket is
+    one immutable string: `_END`, then for each entry the key, `_AT`, the location's number and `_END`.
+    """
+
+    def __init__(self) -> None:
+        self._buckets = [_END] * _BUCKETS
+        self._numbers: dict[Location, bytes] = {}
+        self._locations: dict[bytes, Location] = {}
+        self._counts: Counter[bytes] = Counter()
+
+    def get(self, key: bytes) -> Location | None:
+        """A subscription's location. The key may be any bytes."""
+        _, found, rest = self._buckets[hash(key) % _BUCKETS].partition(_END + key + _AT)
+        return self._locations[rest[: rest.index(_END)]] if found and _END not in key else None
+
+    def replace(self, key: bytes, location: Location | None) -> Location | None:
+        """Set or delete a subscription's location; returns the previous one."""
+        index, previous = hash(key) % _BUCKETS, None
+        bucket, found, rest = self._buckets[index].partition(_END + key + _AT)
+        if found:
+            number, _, rest = rest.partition(_END)
+            bucket, previous = bucket + _END + rest, self._locations[number]
+            self._counts[number] -= 1
+        if location is not None:
+            number = self._numbers.get(location) or self._register(location)
+            bucket += key + _AT + number + _END
+            self._counts[number] += 1
+        self._buckets[index] = bucket
+        return previous
+
+    def keys_at(self, location: Location) -> Iterator[bytes]:
+        """The subscriptions at one location. The map may change during the iteration."""
+        number = self._numbers.get(location)
+        if number is None or not self._counts[number]:
+            return
+        suffix = _AT + number + _END
+        for bucket in self._buckets:
+            if suffix in bucket:
+                yield from (before.rpartition(_END)[2] for before in bucket.split(suffix)[:-1])
+
+    def _register(self, location: Location) -> bytes:
+        number = self._numbers[location] = b"%x" % len(self._numbers)
+        self._locations[number] = location
+        return number

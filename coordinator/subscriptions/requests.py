@@ -1,0 +1,83 @@
+"""Answers the queries of edges about the subscription log, and notifies each of its own subscriptions only (I13)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import islice
+
+from contracts.link.port import Log, Result
+from contracts.link.subscriptions import (
+    CheckClaim,
+    CheckSubscriptions,
+    ClaimChecked,
+    Holder,
+    LeftoversRemoved,
+    RemoveLeftovers,
+    SubscriptionsContradicted,
+    key_batches,
+)
+from coordinator.logs import Logs
+from coordinator.services import Answer, Peer, Services
+from coordinator.subscriptions.locations import Location
+from coordinator.subscriptions.state import SubscriptionState
+
+_TOMBSTONES = 2_000  # in flight for one node, so that its restart does not block the event loop (I14)
+
+
+class SubscriptionRequests:
+    """The coordinator's side of `contracts.link.subscriptions`."""
+
+    def __init__(
+        self,
+        services: Services,
+        logs: Logs,
+        state: SubscriptionState,
+        when_current: Callable[[Callable[[], None]], None],
+    ) -> None:
+        """Args: `when_current` calls back once `state` has all records that were durable at the time of the call."""
+        self._peers, self._logs, self._state = services.peers, logs, state
+        self._when_current = when_current
+        services.on_query(CheckClaim, self._check_claim)
+        services.on_query(CheckSubscriptions, self._check_subscriptions)
+        services.on_query(RemoveLeftovers, self._remove_leftovers)
+
+    def contradicted(self, node: str, keys: list[bytes]) -> None:
+        """Notify a node of the subscriptions that it has lost, if this coordinator serves it."""
+        if (peer := self._peers.get(node)) is not None:
+            for batch in key_batches(dict.fromkeys(keys)):
+                peer.emit(SubscriptionsContradicted(batch))
+
+    def _check_claim(self, _peer: Peer, query: CheckClaim, answer: Answer) -> None:
+        def check() -> None:
+            holders = {query.client_id: Holder.CLAIMANT, None: Holder.NOBODY}
+            answer(ClaimChecked(holders.get(self._state.claims.holder(query.filter), Holder.OTHER)))
+
+        self._when_current(check)
+
+    def _check_subscriptions(self, peer: Peer, query: CheckSubscriptions, answer: Answer) -> None:
+        # No barrier: a contradiction that has not been read yet will be reported when it is.
+        found = ((key, self._state.locations.get(key)) for key in query.keys)
+        answer(SubscriptionsContradicted([key for key, at in found if at is None or at.node != peer.node]))
+
+    def _remove_leftovers(self, peer: Peer, _query: RemoveLeftovers, answer: Answer) -> None:
+        keys = self._state.locations.keys_at(Location(peer.node, is_clean=True))
+        self._when_current(partial(self._delete_next, peer, keys, answer))
+
+    def _delete_next(self, peer: Peer, keys: Iterator[bytes], answer: Answer) -> None:
+        if peer.is_closed:  # the node may have new clients by now
+            return
+        batch = list(islice(keys, _TOMBSTONES))
+        left = len(batch)
+
+        def written(_: Result) -> None:
+            nonlocal left
+            left -= 1
+            if not left:
+                self._delete_next(peer, keys, answer)
+
+        for key in batch:
+            self._state.locations.replace(key, None)  # the node needs no notification of these
+            self._logs.append(Log.SUBSCRIPTIONS, key, None, done=written)
+        if not batch:
+            answer(LeftoversRemoved())

@@ -1,0 +1,81 @@
+"""Follows `tbmq.client.subscriptions` for a coordinator and its edges.
+
+A publish waits until the tail has reached the log's end. Every acknowledged subscription is then in the router's table
+or among the pending routes (I2).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable
+
+from contracts.retained_record import subscriptions_header
+from coordinator.context import CoordinatorContext
+from coordinator.subscriptions.locations import Location
+from coordinator.subscriptions.requests import SubscriptionRequests
+from coordinator.subscriptions.route_headers import RouteHeaders
+from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
+from coordinator.subscriptions.view import SubscriptionView
+from kafkaio import Message
+from kafkaio.barrier import LogBarrier
+from kafkaio.records import position_of
+from kafkaio.tail import LogTail
+
+
+class SubscriptionService:
+    """Create it in the event loop; then `load` and `start` it."""
+
+    def __init__(self, context: CoordinatorContext) -> None:
+        self._kafka, self._topic = context.kafka, context.topics.subscriptions
+        self._state = SubscriptionState(context.counters)
+        self.partitions = context.partitions[self._topic]
+        self.pending, self.groups = self._state.pending, self._state.groups
+        starts = dict.fromkeys(range(self.partitions), 0)
+        self.tail = LogTail(self._kafka, self._topic, starts, self._take, compact_subscriptions)
+        self._barrier = LogBarrier(self._kafka, self._topic, self.partitions, self.tail, _call_each)
+        self._requests = SubscriptionRequests(
+            context.services, context.logs, self._state, self._barrier.enter
+        )
+
+    async def load(self) -> None:
+        """Read the log up to its end; raises `KafkaNotReadyError`."""
+        await self.tail.load()
+
+    def start(self) -> None:
+        """Follow the log."""
+        self.tail.start()
+
+    async def stop(self) -> None:
+        """Stop reading; waiting queries are not answered."""
+        await asyncio.gather(asyncio.to_thread(self._barrier.stop), asyncio.to_thread(self.tail.stop))
+
+    def view(self, is_stopping: Callable[[], bool]) -> SubscriptionView:
+        """A view for one thread. Call it in the event loop, and close the result."""
+        return SubscriptionView(
+            self._kafka, self._topic, self.partitions, self.tail, self.groups, is_stopping
+        )
+
+    def route_headers(self, is_stopping: Callable[[], bool]) -> RouteHeaders:
+        """The same for a thread that publishes."""
+        return RouteHeaders(
+            self.view(is_stopping), self.pending, lambda: subscriptions_header(self.tail.positions)
+        )
+
+    def is_clean_at(self, node: str, key: bytes) -> bool:
+        """Whether a key holds a clean session's subscription at a node. Any thread may call it, after `catch_up`."""
+        return self._state.locations.get(key) == Location(node, is_clean=True)
+
+    def _take(self, records: list[Message]) -> None:
+        lost = defaultdict(list)
+        for record in records:
+            key = record.key() or b""
+            if (node := self._state.apply(*position_of(record), key, record.value())) is not None:
+                lost[node].append(key)
+        for node, keys in lost.items():
+            self._requests.contradicted(node, keys)
+
+
+def _call_each(callbacks: list[Callable[[], None]]) -> None:
+    for callback in callbacks:
+        callback()

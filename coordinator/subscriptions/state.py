@@ -1,0 +1,84 @@
+"""The cluster's subscriptions, built from the records of `tbmq.client.subscriptions`. No I/O."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator
+
+from contracts import subscription_record
+from contracts.errors import RecordError
+from contracts.route_table import routes_of
+from contracts.subscription_record import NODE_KIND, SubscriptionRecord
+from contracts.topics import EXCLUSIVE_PREFIX
+from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from coordinator.subscriptions.groups import ShareGroups
+from coordinator.subscriptions.locations import Location, Locations
+from coordinator.subscriptions.pending_routes import PendingRoutes
+from kafkaio import Message
+from kafkaio.batches import last_per_key, offset_of
+from telemetry.counters import Counters
+
+log = logging.getLogger(__name__)
+
+_CLAIM = subscription_record.encode_key("", EXCLUSIVE_PREFIX)
+
+
+def compact_subscriptions(batches: Iterable[list[Message]]) -> list[Message]:
+    """The last record of each subscription, but every record of an exclusive filter: their order decides its holder."""
+    claims: list[Message] = []
+
+    def collecting_claims() -> Iterator[list[Message]]:
+        for records in batches:
+            claims.extend(record for record in records if _CLAIM in (record.key() or b""))
+            yield records
+
+    others = [record for record in last_per_key(collecting_claims()) if _CLAIM not in (record.key() or b"")]
+    return sorted(others + claims, key=offset_of)
+
+
+class SubscriptionState:
+    """Every structure that is derived from the log."""
+
+    def __init__(self, counters: Counters) -> None:
+        self.pending = PendingRoutes()
+        self.groups = ShareGroups()
+        self.claims = ExclusiveClaims()
+        self.locations = Locations()
+        self._counters = counters
+
+    def apply(self, partition: int, offset: int, key: bytes, value: bytes | None) -> str | None:
+        """Apply the next record; returns the node that loses the subscription by it, if any."""
+        if value is None:
+            return self._delete(key)
+        try:
+            record = subscription_record.decode(key, value)
+        except RecordError as error:
+            self._counters.poison_records += 1
+            log.warning("Skipping subscription record %d:%d: %s", partition, offset, error)
+            return self._delete(key)  # compaction will remove the key's earlier records
+        return self._put(partition, offset, key, record)
+
+    def _put(self, partition: int, offset: int, key: bytes, record: SubscriptionRecord) -> str | None:
+        self.groups.put(record)
+        self.claims.read(record.client_id, record.subscribed_filter, record.qos)
+        self.pending.end(record.client_id, record.subscribed_filter)
+        for kind, target in routes_of(record):
+            self.pending.add(partition, offset, record.filter, target, kind)
+        location = Location(record.node, record.kind == NODE_KIND) if record.online else None
+        return self._move(key, location)
+
+    def _delete(self, key: bytes) -> str | None:
+        try:
+            client_id, filter = subscription_record.decode_key(key)
+        except RecordError:
+            return None
+        self.groups.remove(client_id, filter)
+        self.claims.end(client_id, filter)
+        self.pending.end(client_id, filter)
+        return self._move(key, None)
+
+    def _move(self, key: bytes, location: Location | None) -> str | None:
+        previous = self.locations.replace(key, location)
+        if previous is None or (location is not None and location.node == previous.node):
+            return None
+        return previous.node

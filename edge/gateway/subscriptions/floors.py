@@ -1,0 +1,40 @@
+"""Updates a remote edge's knowledge of `tbmq.msg.all` before it adds a subscription.
+
+Such an edge sees neither the offsets of its publishes nor periodic probes. With stale floors, a new subscription could
+get its client's earlier publish (I15), or old messages that a restarted router replays.
+
+The subscription is written only after the answer. Otherwise its floors could cover a retained publish that was routed
+to it, and the client would get that message neither live nor retained (I9).
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+from contracts.link.port import Link
+from contracts.link.publishing import GetPublishEnds, PublishEnds
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+
+
+class Floors:
+    """One query serves all SUBSCRIBEs of a loop iteration, and queries are pipelined."""
+
+    def __init__(self, link: Link, offsets: DeduplicationOffsets) -> None:
+        self._link, self._offsets = link, offsets
+        self._next: asyncio.Event | None = None
+
+    def refresh(self) -> asyncio.Event | None:
+        """An event that is set when the known offsets cover all earlier publishes; None if they do already."""
+        if self._link.is_remote and self._next is None:
+            self._next = asyncio.Event()
+            asyncio.get_running_loop().call_soon(self._ask, self._next)
+        return self._next
+
+    def _ask(self, refreshed: asyncio.Event) -> None:
+        def answered(answer: PublishEnds) -> None:
+            for partition, end in enumerate(answer.ends):
+                self._offsets.see(partition, end - 1)
+            refreshed.set()
+
+        self._next = None
+        self._link.ask(GetPublishEnds(), answered)

@@ -1,0 +1,55 @@
+"""Registers this node's persistent APPLICATIONs with the dispatchers of their share groups."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from contracts.link.application_shares import JoinShare, LeaveShare, PrepareShare, ShareRejection
+from contracts.link.messages import CoordinatorChanged
+from contracts.link.port import Link
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.replies import ask
+from edge.mqtt.reason_codes import ReasonCode
+
+_REASONS = {
+    ShareRejection.NO_TOPIC: ReasonCode.IMPLEMENTATION_SPECIFIC_ERROR,
+    ShareRejection.UNAVAILABLE: ReasonCode.UNSPECIFIED_ERROR,
+    ShareRejection.QUOTA: ReasonCode.QUOTA_EXCEEDED,
+}
+
+
+class ShareMembers:
+    """The edge's side of `contracts.link.application_shares`."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+        self._joined: dict[tuple[Connection, str], JoinShare] = {}
+        link.listen(CoordinatorChanged, self._rejoin)
+
+    async def prepare(self, groups: Iterable[str]) -> dict[str, int]:
+        """Check groups before a client subscribes; returns the reason codes of those that are rejected."""
+        answers = {group: ask(self._link, PrepareShare(group)) for group in dict.fromkeys(groups)}
+        rejections = {group: (await answer).rejection for group, answer in answers.items()}
+        return {group: _REASONS[rejection] for group, rejection in rejections.items() if rejection}
+
+    def join(self, connection: Connection, group: str, qos: int) -> None:
+        """Add a member, or change its QoS."""
+        request = self._joined[connection, group] = JoinShare(connection.id, group, connection.client_id, qos)
+        self._link.send(request)
+
+    def leave(self, connection: Connection, group: str, settled: Callable[[], None]) -> None:
+        """Remove a member; calls back when nothing more is written for it."""
+
+        def left(_: object) -> None:
+            # A new coordinator may have got the repeated query after the client's next join.
+            if (request := self._joined.get((connection, group))) is not None:
+                self._link.send(request)
+            settled()
+
+        self._joined.pop((connection, group), None)
+        self._link.ask(LeaveShare(connection.id, group), left)
+
+    def _rejoin(self, _: CoordinatorChanged) -> None:
+        for (connection, _group), request in self._joined.items():
+            if not connection.is_given_up:
+                self._link.send(request)
