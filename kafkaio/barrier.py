@@ -1,6 +1,7 @@
 """A topic's end offsets as a barrier: an item is released once the tail has read all that was durable when it entered.
 
-One offset query serves all waiting items.
+One offset query serves all waiting items. It asks for the high watermark, because an acknowledged record can follow
+an open transaction; the barrier then waits for that transaction to end.
 """
 
 from __future__ import annotations
@@ -39,9 +40,11 @@ class LogBarrier(Generic[Item]):
         self._loop = asyncio.get_running_loop()
         self._next: list[Item] = []
         self._asking = False
-        self._questions: queue.SimpleQueue[bool] = queue.SimpleQueue()
+        self._queries: queue.SimpleQueue[bool] = queue.SimpleQueue()
         self._stopping = threading.Event()
-        self._offsets = Offsets(kafka, timeout=_WARN_AFTER, is_cancelled=self._stopping.is_set)
+        self._offsets = Offsets(
+            kafka, committed=False, timeout=_WARN_AFTER, is_cancelled=self._stopping.is_set
+        )
         self._thread = threading.Thread(target=self._answer, name=f"barrier-{topic}", daemon=True)
         self._thread.start()
 
@@ -54,17 +57,17 @@ class LogBarrier(Generic[Item]):
     def stop(self) -> None:
         """End the thread; what is still held is not released any more."""
         self._stopping.set()
-        self._questions.put(False)
+        self._queries.put(False)
         self._thread.join()
         self._offsets.close()
 
     def _ask(self) -> None:
         self._asking = True
         self._held, self._next = self._next, []
-        self._questions.put(True)
+        self._queries.put(True)
 
     def _answer(self) -> None:
-        while self._questions.get():
+        while self._queries.get():
             logged = ""
             while not self._stopping.is_set():
                 try:

@@ -1,7 +1,4 @@
-"""What is retained in the cluster, as `tbmq.msg.retained` tells: of each message what it is, and where it stands.
-
-Payloads are read again when somebody asks for one.
-"""
+"""An index of `tbmq.msg.retained` for the administration. Payloads are read from Kafka on demand."""
 
 from __future__ import annotations
 
@@ -12,21 +9,21 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import MessageProperties
-from coordinator.retained.view import Retained, RetainedView, Verdict
+from contracts.retained_view import Retained, RetainedView, Verdict
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a retained message stands in `tbmq.msg.retained`, and what is not in the view of it."""
+    """A retained message's record in `tbmq.msg.retained`."""
 
     partition: int
     offset: int
     size: int
     """Bytes of its payload."""
     at_ms: int
-    """When its record was written, by Kafka."""
+    """The record's timestamp."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +43,7 @@ SORTS: dict[str, Callable[[RetainedMessage], object] | None] = {
     "size": lambda message: message.place.size,
     "published_at_ms": lambda message: message.place.at_ms,
 }
-"""By what a list may be in order; None: as it is kept."""
+"""Sort keys; None keeps the order by topic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,15 +51,15 @@ class RetainedQuery:
     """Which messages are wanted, and in which order."""
 
     search: str = ""
-    """As `search.matcher` has it, for topics."""
+    """A `search.matcher` pattern for topics."""
     filter: str | None = None
-    """Those whose topics match."""
+    """An MQTT topic filter."""
     sort: str = "topic"
     descending: bool = False
 
 
 class RetainedMessages:
-    """Topic → message. Whoever has it takes care that nobody changes it while another reads."""
+    """Topic → message. Not thread-safe."""
 
     def __init__(self) -> None:
         self._view = RetainedView()
@@ -73,9 +70,14 @@ class RetainedMessages:
         return len(self._places)
 
     def take(
-        self, place: tuple[int, int], at_ms: int, key: bytes | None, value: bytes | None,
-        headers: Sequence[tuple[str, bytes | None]], now_ms: int,
-    ) -> None:  # fmt: skip
+        self,
+        place: tuple[int, int],
+        at_ms: int,
+        key: bytes | None,
+        value: bytes | None,
+        headers: Sequence[tuple[str, bytes | None]],
+        now_ms: int,
+    ) -> None:
         """The next record of the log.
 
         Args:
@@ -84,7 +86,7 @@ class RetainedMessages:
             key: Its key.
             value: Its value.
             headers: Its headers.
-            now_ms: What time it is.
+            now_ms: The current time.
 
         Raises:
             RecordError: It is not of the documented form.
@@ -107,17 +109,17 @@ class RetainedMessages:
             self._places[topic] = Place(*place, size, at_ms)
 
     def expire(self, now_ms: int) -> None:
-        """Let go of what has expired."""
+        """Remove expired messages."""
         for gone in self._view.expire(now_ms):
             self._forget(gone.topic)
 
     def get(self, topic: str) -> RetainedMessage | None:
-        """What is retained of a topic."""
+        """A topic's retained message."""
         held = self._view.get(topic)
         return None if held is None else self._message(held)
 
     def find(self, query: RetainedQuery, offset: int, limit: int) -> tuple[int, list[RetainedMessage]]:
-        """How many messages there are of those that are wanted, and some of them."""
+        """The number of matches, and one page of them."""
         if query.filter is None:
             names = self._names.ordered(self._places)
         else:
@@ -136,9 +138,13 @@ class RetainedMessages:
     def _message(self, held: Retained) -> RetainedMessage:
         record = held.record
         return RetainedMessage(
-            record.topic, record.qos, record.client_id, record.node, held.expires_at_ms,
+            record.topic,
+            record.qos,
+            record.client_id,
+            record.node,
+            held.expires_at_ms,
             self._places[record.topic],
-        )  # fmt: skip
+        )
 
     def _forget(self, topic: str) -> None:
         if self._places.pop(topic, None) is not None:

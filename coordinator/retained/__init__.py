@@ -1,1 +1,1 @@
-"""The cluster's retained messages, and the reads that edges request."""
+"""The cluster's retained messages, and the reads that edges request. Start with `service`."""

@@ -14,7 +14,7 @@ from kafkaio.batches import offset_of
 def compact_retained(batches: Iterable[list[Message]]) -> list[Message]:
     """For each topic, the record that `RetainedView` would choose and the last record, in offset order.
 
-    They differ when two gateways appended out of publish order; the tail needs both to see that and repair it.
+    They differ when two coordinators appended out of publish order; both are needed to detect and repair that.
     """
     highest: dict[bytes | None, bytes] = {}
     last: dict[bytes | None, Message] = {}
@@ -25,7 +25,7 @@ def compact_retained(batches: Iterable[list[Message]]) -> list[Message]:
             headers: Any = record.headers()
             id = (headers and headers[-1][1]) or b""
             known = highest.get(key, b"")
-            # This loop dominates a gateway's start. Ids of equal length need no parsing to be compared.
+            # This loop dominates the load. Ids of equal length need no parsing to be compared.
             if (id > known and len(id) == len(known)) or _supersedes(id, known, record):
                 highest[key] = id
                 if overtaken:

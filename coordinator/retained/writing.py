@@ -14,18 +14,18 @@ Done = Callable[[KafkaError | None], None]
 
 
 class RetainedWriter:
-    """Where publishes that are to be retained go after `tbmq.msg.all`, and what is to be put right."""
+    """Writes retained publishes and repairs outside transactions."""
 
     def __init__(
         self, topic: str, appender: Appender, subscriptions_read: Callable[[], dict[int, int]]
     ) -> None:
-        """Args: `subscriptions_read` tells how far this gateway has read the subscription log."""
+        """Args: `subscriptions_read` returns this coordinator's positions in the subscription log."""
         self._topic = topic
         self._appender = appender
         self._read = subscriptions_read
 
     def read_header(self) -> tuple[str, bytes]:
-        """What a publish's retained record is to tell of the moment when the publish is appended."""
+        """The `subscriptions-read` header for a publish that is appended now."""
         return retained_record.subscriptions_header(self._read())
 
     def append(
@@ -37,13 +37,11 @@ class RetainedWriter:
             topic: The topic name.
             payload: The payload.
             headers: Of the publish, then `read_header`'s.
-            partition: Where the publish stands.
-            offset: Where there.
-            done: Called once Kafka has it, or with its refusal.
+            partition: Of the publish in `tbmq.msg.all`.
+            offset: Its offset there.
+            done: Called once Kafka has it, or with its rejection.
         """
-        if (
-            offset < 0
-        ):  # It was appended twice, and which one stands is not told: it can't be compared with others.
+        if offset < 0:  # a deduplicated retry has no offset, so it cannot be ordered
             done(KafkaError(KafkaError.UNKNOWN))
             return
         # An empty payload removes, and is not kept itself [MQTT-3.3.1-6], [MQTT-3.3.1-7].
@@ -53,7 +51,7 @@ class RetainedWriter:
         )
 
     def append_again(self, record: RetainedRecord, done: Done) -> None:
-        """Append what counts of a topic behind what does not."""
+        """Append a decoded record."""
         *headers, _ = retained_record.encode_headers(record)
         payload = record.record.payload
         self.append(record.topic, payload, headers, record.partition, record.offset, done)

@@ -5,8 +5,8 @@ from hypothesis import strategies as st
 
 from contracts import retained_record
 from contracts.publish_record import PublishRecord
+from contracts.retained_view import RetainedView, Verdict
 from coordinator.retained.compaction import compact_retained
-from coordinator.retained.view import RetainedView, Verdict
 from coordinator.subscriptions.tail import compact_subscriptions
 from kafkaio import Message
 

@@ -1,22 +1,20 @@
-"""Sends copies of retained messages to one connection as fast as it takes them, in bounded memory.
-
-A hundred thousand copies must neither end the connection for what waits for it nor hold up the event loop: a copy goes
-out when the window or the socket has room for it, and only a few in one turn of the loop.
-"""
+"""Sends retained messages to one connection as fast as its window, socket and rate limit allow (I10)."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections import OrderedDict
+from collections import deque
 from collections.abc import Callable
+from itertools import islice
 
-from coordinator.retained.view import Retained
+from contracts.link.retained import RetainedCopy
+from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from edge.gateway.connections.connection import Connection
-from edge.gateway.delivery.outgoing import outgoing_message
+from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from edge.gateway.subscriptions.retained.order import Decision, Kind, LiveOrder
-from edge.gateway.subscriptions.retained.reading import Reading, qos_of
+from edge.gateway.subscriptions.retained.order import Decision, Kind
+from edge.gateway.subscriptions.retained.reading import Paging, Reading
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.states import State
@@ -24,150 +22,116 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_PORTION = 100  # copies in one turn of the loop: about a millisecond
-_PORTION_BYTES = (
-    256 << 10
-)  # of payload in one turn: it is in memory until the turn's end, whatever the socket takes
+_BATCH = 100  # copies per event loop iteration: about a millisecond
+_BATCH_BYTES = 256 << 10  # payloads stay in memory until the iteration ends, whatever the socket accepts
+_PREFETCHED_READS = 4
 
 
 class Copies:
-    """What is under way to one connection."""
+    """A connection's acknowledged reads, sent one after the other."""
 
     def __init__(
-        self, connection: Connection, order: LiveOrder[Connection], local: LocalSubscriptions[Connection],
-        counters: Counters, hurry: Callable[[], None],
-    ) -> None:  # fmt: skip
-        """Args: `hurry` asks for a sign of how far the downlink is."""
-        self._hurry = hurry
-        self._connection = connection
-        self._order = order
-        self._local = local
-        self._counters = counters
+        self,
+        connection: Connection,
+        paging: Paging,
+        local: LocalSubscriptions[Connection],
+        counters: Counters,
+        request_probe: Callable[[], None],
+    ) -> None:
+        self._connection, self._local, self._counters = connection, local, counters
+        self._order, self._is_remote = paging.order, paging.link.is_remote
+        self._request_probe = request_probe
         self._loop = asyncio.get_running_loop()
-        self._readings: OrderedDict[Reading, None] = OrderedDict()
-        self._by_filter: dict[str, set[Reading]] = {}
-        self._next: Retained | None = None
-        self._is_due = False
-        self._waits = False
+        self._readings: deque[Reading] = deque()
+        self._is_scheduled = self._awaits_downlink = False
+
+    def __len__(self) -> int:
+        return len(self._readings)
 
     def add(self, reading: Reading) -> None:
-        """Send one filter's copies after those that are under way."""
-        self._readings[reading] = None
-        self._by_filter.setdefault(reading.filter, set()).add(reading)
+        """Send a read's copies after the earlier ones, and close it."""
+        self._readings.append(reading)
         self._connection.wants_more = self.pump
-        if not self._is_due:
-            self.pump()
+        self.pump()
 
-    def drop(self, filter: str | None = None) -> None:
-        """Send no more of a filter's copies; or of any."""
-        if self._readings and filter in (None, self._first.filter):
-            self._next = None
-        for dropped in list(self._by_filter) if filter is None else (filter,):
-            for reading in self._by_filter.pop(dropped, ()):
-                del self._readings[reading]
+    def close(self) -> None:
+        """Send nothing more."""
+        while self._readings:
+            self._readings.popleft().close()
 
     def pump(self) -> None:
         """Send what there is room for."""
         if self._connection.core.state is not State.CONNECTED:
-            self.drop()
-        size = sent = 0
-        while self._readings and not self._waits:
-            retained = self._look()
-            if retained is None:
-                if self._is_due:
-                    break
-                continue
-            if not self._send(self._first, retained):
-                break
-            self._next = None
-            sent += 1
-            size += len(retained.record.payload)
-            if sent >= _PORTION or size >= _PORTION_BYTES:
-                self._go_on_soon()
-                break
-        if sent:
+            self.close()
+        if not self._is_scheduled and not self._awaits_downlink and self._send_batch():
             self._connection.changed()
+            if self._is_remote and self._order.floors:  # no periodic probe would release them
+                self._request_probe()
+        for reading in islice(self._readings, _PREFETCHED_READS):
+            reading.prefetch()
         if not self._readings:
             self._connection.wants_more = None
 
-    @property
-    def _first(self) -> Reading:
-        return next(iter(self._readings))
+    def _send_batch(self) -> int:
+        size = sent = 0
+        while self._readings:
+            reading = self._readings[0]
+            if reading.is_done:
+                self._readings.popleft().close()
+                continue
+            copy = reading.peek()
+            if copy is None or not self._send(reading, copy):
+                break
+            reading.advance()
+            sent += 1
+            size += len(copy.payload)
+            if sent >= _BATCH or size >= _BATCH_BYTES:
+                self._is_scheduled = True
+                self._connection.changed()  # flush first, so that the next batch sees the socket's back-pressure
+                self._loop.call_soon(self._resume)
+                break
+        return sent
 
-    def _look(self) -> Retained | None:
-        """The next copy; None where others are to have their turn, or a filter's copies are at their end."""
-        if self._next is not None:
-            return self._next
-        try:
-            self._next = next(self._first.found)
-        except StopIteration:
-            reading, _ = self._readings.popitem(last=False)
-            self._by_filter[reading.filter].remove(reading)
-            if not self._by_filter[reading.filter]:
-                del self._by_filter[reading.filter]
-            return None
-        if self._next is None:
-            self._go_on_soon()
-        return self._next
-
-    def _go_on_soon(self) -> None:
-        if not self._is_due:
-            self._is_due = True
-            self._connection.changed()  # first what there is goes out, so that the socket can tell how it does
-            self._loop.call_soon(self._go_on)
-
-    def _go_on(self) -> None:
-        self._is_due = False
+    def _resume(self) -> None:
+        self._is_scheduled = self._awaits_downlink = False
         self.pump()
 
-    def _decided(self) -> None:
-        self._waits = False
-        self.pump()
-
-    def _send(self, reading: Reading, retained: Retained) -> bool:
-        """Send a copy, or pass over it; False when it has to wait."""
-        connection = self._connection
-        subscription = self._local.holders(reading.filter).get(connection)
-        if subscription is None:
+    def _send(self, reading: Reading, copy: RetainedCopy) -> bool:
+        """Send or skip a copy; False if it has to wait."""
+        connection, wish = self._connection, reading.wishes[copy.index]
+        subscription = self._local.holders(wish.filter).get(connection)
+        if subscription is None or wish.holder.connection is None:
             return True
-        qos = qos_of(retained, subscription, connection.client_id)
-        if qos is None or (qos and connection.is_kept):
-            return True  # The latter come by the log of its session.
-        place = retained.partition, retained.offset
+        kind, position = reading.kind(wish), (copy.partition, copy.offset)
         decision = self._order.decide(
-            reading.kind,
-            connection,
-            reading.since,
-            reading.filter,
-            retained.topic,
-            *place,
-            subscription.is_newer_than,
+            kind, connection, wish.since, wish.filter, copy.topic, *position, subscription.is_newer_than
         )
         if decision is Decision.WAIT:
-            self._waits = True
-            self._order.when_decided(*place, self._decided)
-            self._hurry()
+            self._awaits_downlink = True
+            self._order.when_decided(*position, self._resume)
+            self._request_probe()
             return False
         if decision is Decision.SKIP:
             return True
+        qos = min(copy.qos, subscription.qos)
         if connection.is_slow or (qos and not connection.core.has_room):
             return False
-        outflow = None if qos else connection.outflow  # at QoS 1 and 2, the core asks
-        if outflow is not None and not outflow.is_open:
-            return False
-        if outflow is not None:
-            outflow.passed()
-        if self._deliver(subscription, retained, qos) and reading.kind is Kind.NEW:
-            self._order.sent(connection, reading.filter, retained.topic, *place)
+        if not qos and connection.outflow is not None:  # the core applies the rate limit to QoS 1 and 2
+            if not connection.outflow.is_open:
+                return False
+            connection.outflow.passed()
+        if self._deliver(subscription, copy, qos) and kind is Kind.NEW:
+            self._order.sent(connection, wish.filter, copy.topic, *position)
         return True
 
-    def _deliver(self, subscription: Subscription, retained: Retained, qos: int) -> bool:
+    def _deliver(self, subscription: Subscription, copy: RetainedCopy, qos: int) -> bool:
         identifier = subscription.subscription_id
+        record = PublishRecord(copy.topic, copy.payload, properties=copy.properties or NO_PROPERTIES)
         now = self._loop.time()
         try:
-            # A copy has RETAIN=1 whatever Retain As Published says [MQTT-3.3.1-8] of 3.1.1.
+            # A copy has RETAIN=1 regardless of Retain As Published [MQTT-3.3.1-8] of 3.1.1.
             outcome = self._connection.core.deliver(
-                outgoing_message(retained.record, now),
+                outgoing_message(record, now),
                 qos,
                 True,
                 () if identifier is None else (identifier,),  # [MQTT-3.3.4-3]
@@ -175,7 +139,7 @@ class Copies:
             )
         except LocalProtocolError as error:
             self._counters.poison_records += 1
-            log.warning("what is retained of %r is skipped: %s", retained.topic[:80], error)
+            log.warning("Skipping the retained message of %r: %s", copy.topic[:80], error)
             return False
         if outcome is DeliveryOutcome.SENT:
             self._counters.retained_copies += 1

@@ -1,31 +1,28 @@
-"""What the live path has brought, so that retained copies and live messages of a topic never go backwards (I9).
+"""Keeps a topic's retained copies and live messages from going backwards (I9). No I/O.
 
-A copy and a live message of one topic are compared by their publishes' places in `tbmq.msg.all`. The downlink brings
-what is published there in order, but later than the view may know of it. So, for one subscriber and one filter:
+Both are compared by their position in `tbmq.msg.all`. The downlink delivers in that order, but a copy can be ahead of
+it or behind it. For one subscriber and filter:
 
-* a copy is not sent when a live message of its topic that is newer has come since the SUBSCRIBE; or before, if that one
-  is to be retained too, and the view only does not know it yet;
-* behind a copy for a new subscription, live messages of its topic that are not newer than it are dropped: they were
-  published before the SUBACK;
-* a copy for a subscription that was there before waits until the downlink has passed its place, as no live message may
-  be lost.
-
-Pure. Subscribers are whatever the caller has; what is kept ends when the downlink has passed, or is bounded.
+* A copy is skipped if a newer live message has arrived since the SUBSCRIBE, or a newer retained one before it.
+* After a copy for a new subscription, live messages that are not newer are dropped: they predate the SUBACK.
+* A copy for an existing subscription waits until the downlink has passed it, because no live message may be lost.
 """
 
 from __future__ import annotations
 
 import heapq
+from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from functools import partial
 from typing import Generic, NamedTuple, TypeVar
+from weakref import WeakValueDictionary
 
 Subscriber = TypeVar("Subscriber")
 Held = TypeVar("Held")
 
 _REMEMBERED = 10_000
-"""(filter, topic) of which the newest live message is remembered, beside as many as there are retained messages."""
+"""(filter, topic) pairs whose newest live message is remembered, plus one per retained message."""
 
 
 class Kind(Enum):
@@ -34,9 +31,9 @@ class Kind(Enum):
     NEW = auto()
     """The subscription is new."""
     AGAIN = auto()
-    """It was made again [MQTT-3.8.4-4]."""
+    """It replaces an existing one [MQTT-3.8.4-4]."""
     MISSED = auto()
-    """It is new, and the message was published while it was being made: it may come live, or not."""
+    """The publish raced with a new subscription, and may or may not arrive live."""
 
 
 class Decision(Enum):
@@ -44,47 +41,57 @@ class Decision(Enum):
 
     SEND = auto()
     SKIP = auto()
-    """Something as new has come."""
+    """A message at least as new was delivered."""
     WAIT = auto()
-    """Ask again when the message itself has come, or the downlink has passed its place (`when_decided`)."""
+    """Decide again after `when_decided`."""
 
 
-class _Came(NamedTuple):
+class _Live(NamedTuple):
     partition: int
     offset: int
     tick: int
     retained: int
-    """The place of the newest that is to be retained; -1 where none is known."""
+    """The offset of the newest one with RETAIN; -1 if unknown."""
+
+
+class _Pin:
+    evicted: _Live | None = None
 
 
 class LiveOrder(Generic[Subscriber]):
-    """Knows how far the downlink is, and what it brought lately."""
+    """Tracks the downlink's progress and its latest messages."""
 
-    def __init__(self, retained_count: Callable[[], int]) -> None:
-        """Args: `retained_count` tells how many messages are retained, which bounds what is remembered."""
-        self._retained_count = retained_count
+    def __init__(self) -> None:
+        self._capacity = _REMEMBERED
+        self._pins: WeakValueDictionary[tuple[str, str], _Pin] = WeakValueDictionary()
         self._reached: dict[int, int] = {}
         self._tick = 0
-        self._came: dict[tuple[str, str], _Came] = {}  # by filter and topic
+        self._live: OrderedDict[tuple[str, str], _Live] = OrderedDict()  # by filter and topic
         self._floors: dict[tuple[Subscriber, str], dict[str, tuple[int, int]]] = {}
         self._waiting: dict[int, list[tuple[int, int, Callable[[], None]]]] = {}  # heaps, by partition
-        self._asking: dict[tuple[int, int], list[Callable[[], None]]] = {}  # by place
+        self._asking: dict[tuple[int, int], list[Callable[[], None]]] = {}  # by position
         self._number = 0
 
     @property
     def floors(self) -> int:
-        """For how many subscriptions live messages are held against copies."""
+        """How many subscriptions have a copy that is ahead of the downlink."""
         return len(self._floors)
 
     def now(self) -> int:
-        """A moment: what comes after it, came after it."""
+        """A logical timestamp."""
         self._tick += 1
         return self._tick
 
-    # what the downlink brings
+    def resize(self, retained_count: int) -> None:
+        """Remember enough topics for a read of all retained messages."""
+        self._capacity = _REMEMBERED + retained_count
+
+    def pin(self, filter: str, topic: str) -> object:
+        """Remember a topic's live messages while the result is referenced: a buffered copy may wait indefinitely."""
+        return self._pins.setdefault((filter, topic), _Pin())
 
     def reached(self, partition: int, offset: int) -> None:
-        """The downlink is at this place of `tbmq.msg.all`: what stands before it has come."""
+        """The downlink has delivered everything before this position of `tbmq.msg.all`."""
         if offset <= self._reached.get(partition, -1):
             return
         self._reached[partition] = offset
@@ -93,17 +100,24 @@ class LiveOrder(Generic[Subscriber]):
                 heapq.heappop(waiting)[2]()
 
     def admit(
-        self, partition: int, offset: int, filter: str, topic: str, is_retained: bool,
+        self,
+        partition: int,
+        offset: int,
+        filter: str,
+        topic: str,
+        is_retained: bool,
         holders: Mapping[Subscriber, Held],
-    ) -> Mapping[Subscriber, Held]:  # fmt: skip
-        """A live message came that is no repeat; returns those of the filter's holders whom it is for."""
+    ) -> Mapping[Subscriber, Held]:
+        """Record a live message that is no duplicate; returns the filter's holders that should get it."""
         self._tick += 1
-        came = self._came
-        before = came.pop((filter, topic), None)  # so that the oldest stands first
+        live = self._live
+        before = live.pop((filter, topic), None)  # reinserted, so the oldest comes first
         retained = offset if is_retained else -1 if before is None else before.retained
-        came[filter, topic] = _Came(partition, offset, self._tick, retained)
-        if len(came) > _REMEMBERED + self._retained_count():
-            del came[next(iter(came))]
+        live[filter, topic] = _Live(partition, offset, self._tick, retained)
+        if len(live) > self._capacity:
+            oldest, evicted = live.popitem(last=False)
+            if (pin := self._pins.get(oldest)) is not None:
+                pin.evicted = evicted
         if not self._floors:
             return holders
         return {
@@ -113,15 +127,13 @@ class LiveOrder(Generic[Subscriber]):
         }
 
     def delivered(self, partition: int, offset: int) -> None:
-        """What `admit` let through has been delivered: whoever waited for that very message may ask again."""
+        """An admitted message was delivered; copies of it can follow."""
         if self._asking:
             self._ask_again(partition, offset)
 
     def _is_below(self, subscriber: Subscriber, filter: str, topic: str, partition: int, offset: int) -> bool:
         floor = self._floors.get((subscriber, filter), {}).get(topic)
         return floor is not None and floor[0] == partition and offset <= floor[1]
-
-    # what is to be sent
 
     def decide(
         self,
@@ -139,22 +151,24 @@ class LiveOrder(Generic[Subscriber]):
         Args:
             kind: What it is for.
             subscriber: For whom.
-            since: The moment (`now`) from which on the subscription was served.
+            since: When live delivery began (`now`).
             filter: Of the subscription.
             topic: Of the message.
             partition: Where it was published.
             offset: Its offset there.
             predates: Whether a partition and offset predate the subscription, which did not receive that message.
         """
-        came = self._came.get((filter, topic))
-        if came is not None and came.partition == partition and not predates(partition, came.offset):
-            if kind is Kind.AGAIN and came.retained > offset:
+        live = self._live.get((filter, topic))
+        if live is None and (pin := self._pins.get((filter, topic))) is not None:
+            live = pin.evicted
+        if live is not None and live.partition == partition and not predates(partition, live.offset):
+            if kind is Kind.AGAIN and live.retained > offset:
                 return Decision.SKIP
-            if came.tick > since and came.offset > offset:
+            if live.tick > since and live.offset > offset:
                 return Decision.SKIP
-            if came.offset == offset and kind is Kind.AGAIN:
+            if live.offset == offset and kind is Kind.AGAIN:
                 return Decision.SEND
-            if came.offset == offset and came.tick > since:
+            if live.offset == offset and live.tick > since:
                 return Decision.SKIP
         has_passed = self._reached.get(partition, -1) > offset
         if kind is Kind.NEW or has_passed or self._is_below(subscriber, filter, topic, partition, offset):
@@ -162,7 +176,7 @@ class LiveOrder(Generic[Subscriber]):
         return Decision.WAIT
 
     def when_decided(self, partition: int, offset: int, ask: Callable[[], None]) -> None:
-        """Call back, once, when it is worth while to ask again about a copy of this place; not before this returns."""
+        """Call back once, later, when the message at this position has arrived or the downlink has passed it."""
         asking = self._asking.setdefault((partition, offset), [])
         asking.append(ask)
         if len(asking) == 1:
@@ -173,19 +187,18 @@ class LiveOrder(Generic[Subscriber]):
             ask()
 
     def _when_passed(self, partition: int, offset: int, passed: Callable[[], None]) -> None:
-        """Call back, once, when all that stands up to this place has come."""
         self._number += 1
         heapq.heappush(self._waiting.setdefault(partition, []), (offset, self._number, passed))
 
     def sent(self, subscriber: Subscriber, filter: str, topic: str, partition: int, offset: int) -> None:
-        """A copy for a new subscription was sent: live messages that are not newer are not for it."""
+        """A new subscription got a copy, and must not get live messages up to its position."""
         if self._reached.get(partition, -1) > offset:
             return
         self._floors.setdefault((subscriber, filter), {})[topic] = partition, offset
         self._when_passed(partition, offset, partial(self._lift, subscriber, filter, topic, offset))
 
     def forget(self, subscriber: Subscriber, filter: str) -> None:
-        """The subscriber does not hold the filter any more."""
+        """A subscription has ended."""
         self._floors.pop((subscriber, filter), None)
 
     def _lift(self, subscriber: Subscriber, filter: str, topic: str, offset: int) -> None:

@@ -1,19 +1,41 @@
-"""One filter's retained messages for one client: asked for at its SUBSCRIBE, and found bit by bit afterwards."""
+"""One read of retained messages: fetches its pages as the client consumes them, and survives a coordinator change."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict, deque
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice, takewhile
+from itertools import count
 
-from coordinator.retained.recent_subscriptions import RecentSubscription
-from coordinator.retained.view import Retained, RetainedView
+from msgspec.structs import replace
+from pyroaring import BitMap64
+
+from contracts.link.port import Link
+from contracts.link.retained import (
+    MAX_PAGE_BYTES,
+    CancelRetainedRead,
+    NextRetainedPage,
+    ReadRetained,
+    RetainedCopy,
+    RetainedPage,
+    Snapshot,
+)
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.local import Subscription
-from edge.gateway.subscriptions.retained.order import Kind
+from edge.gateway.subscriptions.retained.order import Kind, LiveOrder
 
-_AT_ONCE = 100
-"""Copies of one filter that are looked up at its SUBSCRIBE."""
+_SHARED_BYTES = (
+    2 << 20
+)  # divided among the open reads, so that many subscribers do not crowd out other answers
+_MIN_PAGE_BYTES = 8 << 10
+_MAX_FIRST_PAGES = 1_000  # per connection; its further reads begin with an empty page
+
+
+@dataclass(slots=True, eq=False, weakref_slot=True)
+class Holder:
+    """The owner of one subscription."""
+
+    connection: Connection | None
+    """None once it has ended, even if the client subscribes to the filter again."""
 
 
 @dataclass(slots=True, eq=False)
@@ -21,53 +43,130 @@ class Wish:
     """A filter of a SUBSCRIBE whose retained messages are wanted."""
 
     position: int
-    """Its place in the packet."""
+    """Its index in the packet."""
     filter: str
-    """The filter."""
+    holder: Holder
     since: int
-    """The moment from which on it was served (`LiveOrder.now`)."""
-    newcomer: RecentSubscription[Connection] | None
-    """Where the subscription is new."""
+    """When live delivery began (`LiveOrder.now`)."""
+    created_at: tuple[int, int] | None
+    """As in `RetainedFilter`."""
+
+
+class Paging:
+    """What the reads of one edge share."""
+
+    def __init__(self, link: Link, order: LiveOrder[Connection]) -> None:
+        self.link, self.order = link, order
+        self.read_ids = count()
+        self.open_reads = 0
 
     @property
-    def kind(self) -> Kind:
-        """What its copies are for."""
-        return Kind.AGAIN if self.newcomer is None else Kind.NEW
+    def page_bytes(self) -> int:
+        """The size for the next page."""
+        return min(max(_SHARED_BYTES // self.open_reads, _MIN_PAGE_BYTES), MAX_PAGE_BYTES)
 
 
-@dataclass(slots=True, eq=False)
 class Reading:
-    """The copies of one filter that are still to be looked at."""
+    """Holds at most two pages."""
 
-    filter: str
-    """The filter."""
-    kind: Kind
-    """What the copies are for."""
-    since: int
-    """As `Wish.since`."""
-    found: Iterator[Retained | None]
-    """What is retained; None now and then, as `TopicIndex.find` has it."""
+    def __init__(
+        self,
+        paging: Paging,
+        query: ReadRetained,
+        wishes: Sequence[Wish],
+        on_page: Callable[[], None],
+        backlog: int,
+    ) -> None:
+        """Ask for the first page.
 
+        Args:
+            paging: The edge's shared state.
+            query: The read, without a page size.
+            wishes: By the index of the query's filters.
+            on_page: Called after each page.
+            backlog: How many earlier reads the connection has not consumed.
+        """
+        self.id, self.wishes = query.read_id, wishes
+        self.snapshot: Snapshot | None = None
+        """Set by the first page."""
+        self._paging, self._query, self._on_page = paging, query, on_page
+        self._copies: deque[tuple[RetainedCopy, object]] = deque()
+        self._last_page_length = 0
+        self._has_more = self._is_asking = True
+        # A restart repeats the current filter in another order, so its received offsets are kept, by partition.
+        self._index = 0
+        self._received: defaultdict[int, BitMap64] = defaultdict(BitMap64)
+        paging.open_reads += 1
+        max_bytes = paging.page_bytes if backlog < _MAX_FIRST_PAGES else 0
+        paging.link.ask(replace(query, max_bytes=max_bytes, may_be_empty=backlog > 0), self._take)
 
-def read(view: RetainedView, filter: str) -> Iterator[Retained | None]:
-    """What is retained now of the topics that match a filter; None now and then.
+    @property
+    def is_done(self) -> bool:
+        """Whether all copies are consumed."""
+        return not self._copies and not self._has_more
 
-    The first are looked up at once, so that few are those of this moment, whenever they are asked for. Of many, those
-    that are replaced or removed before their turn are left out: what comes in their place comes live.
-    """
-    walk, read_at = view.find(filter), view.sequence
-    first = list(islice(takewhile(lambda found: found is not None, walk), _AT_ONCE))
-    later = (
-        found
-        for found in walk
-        if found is None or (found.sequence <= read_at and view.get(found.topic) is found)
-    )
-    return chain(first, later)
+    def kind(self, wish: Wish) -> Kind:
+        """Why a filter's copies are sent."""
+        if self._query.missed_since is not None:
+            return Kind.MISSED
+        return Kind.AGAIN if wish.created_at is None else Kind.NEW
 
+    def peek(self) -> RetainedCopy | None:
+        """The next copy, if it has arrived."""
+        return self._copies[0][0] if self._copies else None
 
-def qos_of(retained: Retained, subscription: Subscription, client_id: str) -> int | None:
-    """The QoS at which a subscriber gets a copy; None where it gets none."""
-    record = retained.record
-    if subscription.no_local and record.client_id == client_id:
-        return None  # [MQTT-3.8.3-3]
-    return min(record.qos, subscription.qos)
+    def advance(self) -> None:
+        """Consume the copy that `peek` returned."""
+        self._copies.popleft()
+
+    def prefetch(self) -> None:
+        """Ask for the next page, once the client has begun with the last one."""
+        if self._has_more and not self._is_asking and len(self._copies) < max(self._last_page_length, 1):
+            self._is_asking = True
+            ended = frozenset(
+                index for index, wish in enumerate(self.wishes) if wish.holder.connection is None
+            )
+            self._paging.link.ask(NextRetainedPage(self.id, self._paging.page_bytes, ended), self._take)
+
+    def close(self) -> None:
+        """Release the read, finished or not. Call it once."""
+        self._paging.open_reads -= 1
+        self._copies.clear()
+        if self._has_more:
+            self._has_more = False
+            self._paging.link.send(CancelRetainedRead(self.id))
+
+    def _take(self, page: RetainedPage) -> None:
+        if not self._has_more:
+            if page.has_more:  # the query was repeated at a new coordinator after `close`
+                self._paging.link.send(CancelRetainedRead(self.id))
+            return
+        if page.is_lost:
+            self._restart()
+            return
+        order = self._paging.order
+        order.resize(page.retained_count)
+        is_whole = self.snapshot is None and not page.has_more
+        copies = page.copies if is_whole else [copy for copy in page.copies if self._record(copy)]
+        self._copies.extend((copy, order.pin(self.wishes[copy.index].filter, copy.topic)) for copy in copies)
+        self._last_page_length = len(copies)
+        self.snapshot, self._has_more, self._is_asking = page.snapshot, page.has_more, False
+        self._on_page()
+
+    def _record(self, copy: RetainedCopy) -> bool:
+        """Note a copy as received; False if it already was."""
+        if copy.index != self._index:
+            self._index = copy.index
+            self._received.clear()
+        offsets = self._received[copy.partition]
+        if copy.offset in offsets:
+            return self._query.restart_at is None
+        offsets.add(copy.offset)
+        return True
+
+    def _restart(self) -> None:
+        filters = tuple(one for one in self._query.filters if one.index >= self._index)
+        self._query = replace(
+            self._query, filters=filters, max_bytes=self._paging.page_bytes, restart_at=self.snapshot
+        )
+        self._paging.link.ask(self._query, self._take)

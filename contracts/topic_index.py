@@ -1,9 +1,7 @@
-"""Topics by the names of their levels: an exact look-up is a dictionary's, and a filter intersects sets of topics.
+"""An inverted index of topic names, for matching a filter without a scan.
 
-Each topic has a number. Of each name that a level has, there is the set of the topics that have it at that depth, and
-of each count of levels the set of the topics that have so many. A filter's topics are what is in all the sets that it
-names: no topic is looked at that does not match, however many have some of its levels. The sets are compressed bitmaps,
-so to intersect two costs some tens of microseconds a million topics.
+Each topic has a number. There is a compressed bitmap of topics per (depth, level name) and per level count; a filter's
+matches are the intersection of its bitmaps, which takes tens of microseconds per million topics.
 """
 
 from __future__ import annotations
@@ -18,9 +16,9 @@ from contracts.topics import matches
 T = TypeVar("T")
 
 _DEPTH = 32
-"""Levels whose names have sets. A topic may have 65,535; those deeper are compared one by one beyond these."""
+"""Indexed levels. Deeper topics are also compared one by one."""
 _STEPS = 500
-"""Topics that are found before the caller gets a chance to do something else; some tenths of a millisecond."""
+"""Matches between two pauses: a fraction of a millisecond."""
 _DEEP_STEPS = 8
 """The same where each may be a comparison of thousands of levels."""
 
@@ -33,11 +31,11 @@ class TopicIndex(Generic[T]):
         self._topics: list[str | None] = []
         self._values: list[T | None] = []
         self._free: list[int] = []
-        """Numbers of topics that were removed, for the next ones: the sets stay dense."""
+        """Numbers of removed topics, reused to keep the bitmaps dense."""
         self._names: list[dict[str, int | BitMap]] = [{} for _ in range(_DEPTH)]
-        """Depth → name → the topics that have it there; one alone, as most are, is no set yet."""
+        """Depth → level name → topics. Most names have one topic, stored without a bitmap."""
         self._counts = [BitMap() for _ in range(_DEPTH + 2)]
-        """How many levels → the topics that have so many; the last is of those with more than have sets."""
+        """Level count → topics; the last has all that are deeper than `_DEPTH`."""
         self._dollar = BitMap()
         """The topics that begin with $."""
         self._removals = 0
@@ -105,10 +103,9 @@ class TopicIndex(Generic[T]):
         return value
 
     def find(self, filter: str) -> Iterator[T | None]:
-        """The values of topics that match a filter (without share prefix), in no particular order.
+        """The values of the topics that match a filter (without share prefix), in no particular order.
 
-        None now and then: a chance for the caller to let others have their turn. The index may change meanwhile: what
-        is removed is not found any more; what is added may be.
+        Yields None now and then, so that the caller can pause. Topics removed meanwhile are skipped; added ones may be.
         """
         if "+" not in filter and "#" not in filter:
             if (value := self.get(filter)) is not None:
@@ -129,11 +126,7 @@ class TopicIndex(Generic[T]):
             yield value
 
     def _matching(self, wanted: list[str]) -> BitMap:
-        """The topics that match a filter with wildcards, as far as levels have sets.
-
-        Args:
-            wanted: Its levels; those behind one more than have sets may be in one piece.
-        """
+        """The topics whose indexed levels match those of a wildcard filter."""
         sets = []
         for named, level in zip(self._names, wanted, strict=False):
             if level not in ("+", "#"):
@@ -159,5 +152,5 @@ class TopicIndex(Generic[T]):
 
 
 def _levels(topic: str) -> list[str]:
-    """The levels of a topic; what is deeper than levels have sets is one more, in one piece."""
+    """A topic's indexed levels, and the rest as one more."""
     return topic.split("/", _DEPTH)

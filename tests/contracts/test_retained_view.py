@@ -7,10 +7,10 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from contracts import retained_view as view_module
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
-from coordinator.retained import view as view_module
-from coordinator.retained.view import RetainedView, Verdict
+from contracts.retained_view import RetainedView, Verdict
 
 
 def retained(

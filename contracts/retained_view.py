@@ -1,6 +1,6 @@
-"""Which record of each topic counts: the one whose publish stands highest in `tbmq.msg.all`, whatever came in between.
+"""The state of `tbmq.msg.retained`: for each topic, the record with the highest offset in `tbmq.msg.all`.
 
-Pure: no Kafka, no clock. Times are ms since 1970, given by the caller.
+No I/O and no clock. Times are epoch milliseconds.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from enum import Enum, auto
 
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord
-from coordinator.retained.topic_index import TopicIndex
+from contracts.topic_index import TopicIndex
 
 _DELETIONS = 10_000
-"""Deletions that are remembered, the latest ones: an older set that comes after them is known as old."""
-_SPARE = 1_000  # entries of the heap that may be out of date before it is made anew
+"""How many recent deletions are remembered, to recognize an older message that follows one."""
+_SPARE = 1_000  # outdated heap entries that are tolerated before a rebuild
 
 
 @dataclass(slots=True, eq=False)
@@ -25,15 +25,19 @@ class Retained:
     """The retained message of a topic."""
 
     record: PublishRecord
-    """The message."""
     partition: int
     """Partition of its publish in `tbmq.msg.all`."""
     offset: int
     """Its offset there."""
     sequence: int
-    """How many changes the view had seen with this one; a reader that began earlier is not to get it as retained."""
+    """Identifies its entry in the expiry heap."""
     expires_at_ms: int | None
     """When it expires; None for never."""
+    log_partition: int
+    log_offset: int
+    """The position of its record in `tbmq.msg.retained`."""
+    subscriptions_read: tuple[int, ...]
+    """As in `RetainedRecord`."""
 
     @property
     def topic(self) -> str:
@@ -45,11 +49,11 @@ class Verdict(Enum):
     """What a record of the log means."""
 
     NEW = auto()
-    """It counts from now on."""
+    """It becomes the current record."""
     KNOWN = auto()
-    """It is what counts already."""
+    """It repeats the current record."""
     STALE = auto()
-    """What counts is newer, and must come to stand behind it in the log."""
+    """The current record is newer, and must be appended again to survive compaction."""
 
 
 class RetainedView:
@@ -61,22 +65,22 @@ class RetainedView:
         self._expiries: list[tuple[int, str, int]] = []  # a heap: when, topic, sequence
         self._expiring = 0
         self._highest: dict[int, int] = {}
-        self.sequence = 0
-        """How many changes there have been."""
+        self._last_read: tuple[int, ...] = ()
+        self._sequence = 0
 
     def __len__(self) -> int:
         return len(self._index)
 
     def get(self, topic: str) -> Retained | None:
-        """What is retained of a topic."""
+        """A topic's retained message."""
         return self._index.get(topic)
 
     def find(self, filter: str) -> Iterator[Retained | None]:
-        """What is retained of the topics that match a filter; None now and then, as `TopicIndex.find` has it."""
+        """The messages that match a filter, with pauses as in `TopicIndex.find`."""
         return self._index.find(filter)
 
-    def take(self, record: RetainedRecord, now_ms: int) -> Verdict:
-        """The next record of the log."""
+    def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0)) -> Verdict:
+        """Apply the record at this partition and offset of the log."""
         self._highest[record.partition] = max(record.offset, self._highest.get(record.partition, -1))
         topic = record.topic
         held = self._index.get(topic)
@@ -84,20 +88,20 @@ class RetainedView:
         if known is not None and known.partition == record.partition:
             if known.offset > record.offset:
                 return Verdict.STALE
-            # That it has expired is told by a deletion at its own place.
+            # An expiry tombstone has the message's own offset.
             if known.offset == record.offset and not (record.is_deletion and held is not None):
                 return Verdict.KNOWN
-        self.sequence += 1
+        self._sequence += 1
         if record.is_deletion:
             self._delete(record)
         else:
-            self._put(record, now_ms)
+            self._put(record, now_ms, position)
         return Verdict.NEW
 
     def winner(self, topic: str) -> RetainedRecord | None:
-        """What counts of a topic, to be appended again; None where nothing is known of it."""
+        """A topic's current record, which may be a deletion."""
         if (held := self._index.get(topic)) is not None:
-            return RetainedRecord(held.record, held.partition, held.offset)
+            return RetainedRecord(held.record, held.partition, held.offset, held.subscriptions_read)
         return self._deletions.get(topic)
 
     def used_offsets(self) -> set[tuple[int, int]]:
@@ -109,34 +113,37 @@ class RetainedView:
         return self._expiries[0][0] if self._expiries else None
 
     def expire(self, now_ms: int) -> list[RetainedRecord]:
-        """Let go of what has expired [MQTT-3.3.2-5]; returns the deletions that the log is to have."""
+        """Remove expired messages [MQTT-3.3.2-5]; returns their tombstones."""
         gone = []
         while self._expiries and self._expiries[0][0] <= now_ms:
             _, topic, sequence = heapq.heappop(self._expiries)
             held = self._index.get(topic)
             if held is not None and held.sequence == sequence:
-                self.sequence += 1
+                self._sequence += 1
                 empty = replace(held.record, payload=b"")
                 gone.append(RetainedRecord(empty, held.partition, held.offset))
                 self._delete(gone[-1])
         return gone
 
-    def _put(self, record: RetainedRecord, now_ms: int) -> None:
+    def _put(self, record: RetainedRecord, now_ms: int, position: tuple[int, int]) -> None:
         message = record.record
         expires_at = None
         if (expiry := message.properties.message_expiry) is not None:
-            # A clock that goes before ours must not prolong a message's life.
+            # A publisher's fast clock must not prolong a message's life.
             published_at = min(message.properties.published_at_ms or now_ms, now_ms)
             expires_at = published_at + expiry * 1_000
-        # Publishers and gateways are few beside messages.
+        # Many messages share a publisher and a node.
         message = replace(message, client_id=sys.intern(message.client_id), node=sys.intern(message.node))
         self._forget(record.topic)
-        self._index.put(
-            record.topic, Retained(message, record.partition, record.offset, self.sequence, expires_at)
+        if record.subscriptions_read != self._last_read:  # consecutive records share one tuple
+            self._last_read = record.subscriptions_read
+        held = Retained(
+            message, record.partition, record.offset, self._sequence, expires_at, *position, self._last_read
         )
+        self._index.put(record.topic, held)
         if expires_at is not None:
             self._expiring += 1
-            heapq.heappush(self._expiries, (expires_at, record.topic, self.sequence))
+            heapq.heappush(self._expiries, (expires_at, record.topic, self._sequence))
             if len(self._expiries) > 2 * self._expiring + _SPARE:
                 self._rebuild()
 

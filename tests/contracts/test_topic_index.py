@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from contracts.topic_index import TopicIndex
 from contracts.topics import matches
-from coordinator.retained.topic_index import TopicIndex
 
 LEVELS = st.sampled_from(["a", "b", "", "$x", "é"])
 TOPICS = st.lists(LEVELS, min_size=1, max_size=4).map("/".join).filter(bool)

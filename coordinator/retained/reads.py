@@ -1,0 +1,158 @@
+"""Serves the retained-message reads of one edge."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+from contracts.link.retained import (
+    NextRetainedPage,
+    ReadRetained,
+    RetainedCopy,
+    RetainedMissed,
+    RetainedPage,
+    Snapshot,
+    filter_weight,
+)
+from contracts.retained_view import RetainedView
+from coordinator.retained.cursor import Cursor
+from coordinator.retained.pages import fill_page
+from coordinator.retained.queued_copies import QueuedCopies
+from coordinator.retained.recent_subscriptions import RecentSubscriptions
+from coordinator.services import Answer, Peer
+
+_MAX_OPEN_FILTERS = (
+    100_000  # beyond this the longest idle read is dropped, and the edge restarts it on demand
+)
+
+
+@dataclass(frozen=True)
+class ReadSources:
+    """What the reads of all edges share."""
+
+    view: RetainedView
+    snapshot: Callable[[], Snapshot]
+    after_barrier: Callable[[Callable[[], None]], None]
+    recent: RecentSubscriptions
+    queued: QueuedCopies
+
+
+@dataclass(slots=True)
+class _Read:
+    id: int
+    snapshot: Snapshot
+    paged: Cursor
+    queued: Cursor | None
+    """None once the copies for a persistent session are durable."""
+    weight: int
+    answer: Answer
+    page: list[RetainedCopy] | None = None
+
+    def close(self) -> None:
+        self.paged.close()
+        if self.queued is not None:
+            self.queued.close()
+
+
+class PeerReads:
+    """A read waits at the barrier, then is busy while it has an open query and idle between queries."""
+
+    def __init__(self, peer: Peer, sources: ReadSources) -> None:
+        self._peer, self._sources = peer, sources
+        # Read ids increase, so the barrier of one read also serves all lower ids.
+        self._passed = -1
+        self._waiting: dict[int, tuple[ReadRetained, Answer]] = {}
+        self._busy: dict[int, _Read] = {}
+        self._idle: OrderedDict[int, _Read] = OrderedDict()
+        self._idle_weight = 0
+
+    def prepare(self, read_id: int) -> None:
+        """Handle `PrepareRetainedRead`."""
+        self._sources.after_barrier(partial(self._pass, read_id))
+
+    def open(self, query: ReadRetained, answer: Answer) -> None:
+        """Handle `ReadRetained`."""
+        self.cancel(query.read_id)
+        if query.read_id <= self._passed:
+            self._start(query, answer)
+        else:
+            self._waiting[query.read_id] = query, answer
+            self.prepare(query.read_id)
+
+    def next_page(self, query: NextRetainedPage, answer: Answer) -> None:
+        """Handle `NextRetainedPage`."""
+        read = self._take_idle(query.read_id)
+        if read is None:
+            answer(RetainedPage(is_lost=True))
+            return
+        self._busy[read.id], read.answer = read, answer
+        read.paged.skip(query.unsubscribed)
+        fill_page(read.paged, query.max_bytes, partial(self._filled, read))
+
+    def cancel(self, read_id: int) -> None:
+        """Handle `CancelRetainedRead`."""
+        self._take_idle(read_id)
+        if read_id in self._waiting:
+            _, answer = self._waiting.pop(read_id)
+            answer(RetainedPage())
+        if (read := self._busy.pop(read_id, None)) is not None:
+            read.close()
+            read.answer(RetainedPage())
+
+    def close(self) -> None:
+        """Abandon all reads without an answer, which the edge would take for a complete one."""
+        for read in self._busy.values():
+            read.close()
+        self._waiting.clear()
+        self._busy.clear()
+        self._idle.clear()
+
+    def _pass(self, read_id: int) -> None:
+        self._passed = max(self._passed, read_id)
+        if read_id in self._waiting:
+            self._start(*self._waiting.pop(read_id))
+
+    def _start(self, query: ReadRetained, answer: Answer) -> None:
+        sources, snapshot, queued = self._sources, query.restart_at, None
+        if snapshot is None:
+            snapshot = sources.snapshot()
+            sources.recent.watch(query.filters, partial(self._missed, query.read_id))
+            if query.is_persistent:
+                queued = Cursor(sources.view, query, snapshot, queued=True)
+        paged = Cursor(sources.view, query, snapshot, queued=False)
+        weight = sum(filter_weight(one.filter) for one in query.filters)
+        read = self._busy[query.read_id] = _Read(query.read_id, snapshot, paged, queued, weight, answer)
+        if queued is not None:
+            sources.queued.add(query, queued, partial(self._queued, read))
+        fill_page(paged, query.max_bytes, partial(self._filled, read), may_be_empty=query.may_be_empty)
+
+    def _queued(self, read: _Read) -> None:
+        read.queued = None
+        self._answer(read)
+
+    def _filled(self, read: _Read, copies: list[RetainedCopy]) -> None:
+        read.page = copies
+        self._answer(read)
+
+    def _answer(self, read: _Read) -> None:
+        if read.page is None or read.queued is not None or self._busy.get(read.id) is not read:
+            return
+        del self._busy[read.id]
+        copies, read.page = tuple(read.page), None
+        if has_more := not read.paged.is_done:
+            while self._idle_weight >= _MAX_OPEN_FILTERS:
+                self._take_idle(next(iter(self._idle)))
+            self._idle[read.id] = read
+            self._idle_weight += read.weight
+        read.answer(RetainedPage(copies, has_more, read.snapshot, len(self._sources.view)))
+
+    def _take_idle(self, read_id: int) -> _Read | None:
+        if (read := self._idle.pop(read_id, None)) is not None:
+            self._idle_weight -= read.weight
+        return read
+
+    def _missed(self, read_id: int) -> None:
+        if not self._peer.is_closed:
+            self._peer.emit(RetainedMissed(read_id))

@@ -1,0 +1,115 @@
+"""The coordinator's part of retained messages: the view of `tbmq.msg.retained`, its writer, and reads for edges."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection
+
+from contracts import publish_record
+from contracts.errors import RecordError
+from contracts.link.retained import (
+    CancelRetainedRead,
+    NextRetainedPage,
+    PrepareRetainedRead,
+    ReadRetained,
+    Snapshot,
+)
+from contracts.retained_record import RetainedRecord
+from contracts.retained_view import RetainedView
+from coordinator.context import CoordinatorContext
+from coordinator.retained.compaction import compact_retained
+from coordinator.retained.queued_copies import QueuedCopies
+from coordinator.retained.reads import PeerReads, ReadSources
+from coordinator.retained.recent_subscriptions import RecentSubscriptions
+from coordinator.retained.repairs import Repairs
+from coordinator.retained.updates import ViewUpdates
+from coordinator.retained.writing import RetainedWriter
+from coordinator.services import Peer
+from kafkaio import KafkaError, Message
+from kafkaio.barrier import LogBarrier
+from kafkaio.records import position_of, record_headers
+from kafkaio.tail import LogTail
+
+log = logging.getLogger(__name__)
+
+
+class RetainedService:
+    """Accepts reads from its construction on; they wait at the barrier until `start` has loaded the log."""
+
+    def __init__(self, context: CoordinatorContext, subscriptions_read: Callable[[], dict[int, int]]) -> None:
+        """Args: `subscriptions_read` returns this coordinator's positions in the subscription log."""
+        topic, counters, services = context.topics.retained, context.counters, context.services
+        partitions = context.partitions[topic]
+        self.view = RetainedView()
+        self.writer = RetainedWriter(topic, context.appender, subscriptions_read)
+        self._publishes = context.topics.publishes
+        recent = RecentSubscriptions()
+        repairs = Repairs(self.writer, counters, lambda node: node == context.node or node in services.peers)
+        self._updates = ViewUpdates(self.view, repairs, recent, counters)
+        starts = dict.fromkeys(range(partitions), 0)
+        self._tail = LogTail(context.kafka, topic, starts, self._updates.take, compact_retained)
+        self._barrier = LogBarrier(context.kafka, topic, partitions, self._tail, _call_each)
+        queued = QueuedCopies(context.topics, context.appender, counters)
+        self._sources = ReadSources(self.view, self._snapshot, self._barrier.enter, recent, queued)
+        self._reads: dict[Peer, PeerReads] = {}
+        services.on_request(
+            PrepareRetainedRead, lambda peer, request: self._of(peer).prepare(request.read_id)
+        )
+        services.on_query(ReadRetained, lambda peer, query, answer: self._of(peer).open(query, answer))
+        services.on_query(
+            NextRetainedPage, lambda peer, query, answer: self._of(peer).next_page(query, answer)
+        )
+        services.on_request(CancelRetainedRead, lambda peer, request: self._of(peer).cancel(request.read_id))
+        services.on_close(self._close)
+
+    async def start(self) -> None:
+        """Load the log, which can take long, then follow it. Raises `KafkaNotReadyError`."""
+        await self._tail.load()
+        self._updates.start()
+        self._tail.start()
+
+    async def stop(self) -> None:
+        """Stop reading. Open queries get no answer."""
+        self._updates.stop()
+        await asyncio.gather(asyncio.to_thread(self._barrier.stop), asyncio.to_thread(self._tail.stop))
+        for peer in list(self._reads):
+            self._close(peer)
+
+    async def keep_found(self, published: Collection[Message]) -> None:
+        """Complete the retained publishes among these, whose node failed between its two appends."""
+        for message in published:
+            if message.topic() != self._publishes:
+                continue  # a delayed message is retained when it is due
+            try:
+                record = publish_record.decode(message.key(), message.value(), record_headers(message))
+            except RecordError:  # written by another producer
+                continue
+            if record.retain:
+                await self._retain(RetainedRecord(record, *position_of(message)))
+
+    async def _retain(self, record: RetainedRecord) -> None:
+        winner = self.view.winner(record.topic)
+        if winner is not None and winner.partition == record.partition and winner.offset >= record.offset:
+            return
+        done: asyncio.Future[KafkaError | None] = asyncio.get_running_loop().create_future()
+        self.writer.append_again(record, done.set_result)
+        if (error := await asyncio.shield(done)) is not None:
+            log.warning("Cannot retain the message of %r: %s", record.topic[:80], error)
+
+    def _snapshot(self) -> Snapshot:
+        return tuple(self._tail.positions.values())
+
+    def _of(self, peer: Peer) -> PeerReads:
+        if peer not in self._reads:
+            self._reads[peer] = PeerReads(peer, self._sources)
+        return self._reads[peer]
+
+    def _close(self, peer: Peer) -> None:
+        if (reads := self._reads.pop(peer, None)) is not None:
+            reads.close()
+
+
+def _call_each(callbacks: list[Callable[[], None]]) -> None:
+    for callback in callbacks:
+        callback()

@@ -1,0 +1,93 @@
+"""Applies the records of `tbmq.msg.retained`, and the passing of time, to the view."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from contracts import retained_record
+from contracts.errors import RecordError
+from contracts.retained_record import RetainedRecord
+from contracts.retained_view import RetainedView, Verdict
+from contracts.wall_clock import epoch_ms
+from coordinator.retained.recent_subscriptions import RecentSubscriptions
+from coordinator.retained.repairs import Repairs
+from kafkaio import Message
+from kafkaio.records import position_of, record_headers
+from telemetry.counters import Counters
+
+log = logging.getLogger(__name__)
+
+_LONGEST_TIMER = 3_600.0  # seconds; the wall clock may be adjusted meanwhile
+
+
+class ViewUpdates:
+    """The view's only writer."""
+
+    def __init__(
+        self, view: RetainedView, repairs: Repairs, recent: RecentSubscriptions, counters: Counters
+    ) -> None:
+        self._view, self._repairs, self._recent, self._counters = view, repairs, recent, counters
+        self._is_live = False
+        self._stale_at_load: set[str] = set()
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def take(self, batch: list[Message]) -> None:
+        """Apply the next records."""
+        now_ms = epoch_ms()
+        for message in batch:
+            try:
+                record = retained_record.decode(message.key(), message.value(), record_headers(message))
+            except RecordError as error:
+                self._counters.poison_records += 1
+                log.warning("Skipping retained record %d:%d: %s", *position_of(message), error)
+                continue
+            verdict = self._view.take(record, now_ms, position_of(message))
+            if self._is_live:
+                self._react(record, verdict)
+            elif verdict is Verdict.STALE:
+                self._stale_at_load.add(record.topic)
+            else:
+                self._stale_at_load.discard(record.topic)
+        self._schedule_expiry()
+
+    def start(self) -> None:
+        """The log is loaded: repair every topic that ends with a stale record, and begin to expire messages."""
+        self._is_live = True
+        while self._stale_at_load:
+            if (current := self._view.winner(self._stale_at_load.pop())) is not None:
+                self._repairs.restore(current)
+        self._expire()
+
+    def stop(self) -> None:
+        """Cancel all timers."""
+        self._is_live = False
+        self._schedule_expiry()
+        self._repairs.stop()
+
+    def _react(self, record: RetainedRecord, verdict: Verdict) -> None:
+        topic = record.topic
+        if verdict is Verdict.STALE:
+            if (current := self._view.winner(topic)) is not None:
+                self._repairs.stale(record.record.node, current)
+        elif (
+            record.is_deletion or self._view.get(topic) is not None
+        ):  # otherwise it repeats an expired message
+            self._repairs.cancel(topic)
+        if verdict is Verdict.NEW and not record.is_deletion:
+            self._recent.check(topic, record.subscriptions_read)
+
+    def _schedule_expiry(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+            self._timer = None
+        expiry_ms = self._view.next_expiry_ms()
+        if expiry_ms is not None and self._is_live:
+            wait = max(0.0, (expiry_ms - epoch_ms()) / 1_000)
+            self._timer = self._loop.call_later(min(wait, _LONGEST_TIMER), self._expire)
+
+    def _expire(self) -> None:
+        for tombstone in self._view.expire(epoch_ms()):
+            self._repairs.expired(tombstone)
+        self._schedule_expiry()

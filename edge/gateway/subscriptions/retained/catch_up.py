@@ -1,0 +1,92 @@
+"""Decides when new subscriptions read again, for retained publishes that raced with them and had no route (I9).
+
+The coordinator reports such a race. A new coordinator knows of none, so the latest subscriptions read again then too.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from contracts.link.messages import CoordinatorChanged
+from contracts.link.port import Link
+from contracts.link.retained import RetainedMissed, Snapshot, filter_weight
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.retained.reading import Wish
+
+_REMEMBERED = 20_000  # subscriptions, as at the coordinator
+_RACE_SECONDS = 120.0  # the longest that a publish is assumed to take from its barrier to the retained log
+
+
+@dataclass(slots=True)
+class Watch:
+    """The new subscriptions of one read."""
+
+    wishes: Sequence[Wish]
+    first_read_at: float | None
+    snapshot: Snapshot | None = None
+    """Set once the read is acknowledged."""
+    has_missed: bool = False
+
+
+class CatchUp:
+    """The latest reads for new subscriptions."""
+
+    def __init__(self, link: Link, read_again: Callable[[Connection, Watch], None]) -> None:
+        self._read_again = read_again
+        self._watches: OrderedDict[int, Watch] = OrderedDict()
+        self._weight = 0
+        # An answer proves that all earlier reports have arrived, so an outage does not count towards a watch's age.
+        self._answered_at = 0.0
+        link.listen(RetainedMissed, self._missed)
+        link.listen(CoordinatorChanged, self._coordinator_changed)
+
+    def opened(self, read_id: int, wishes: Sequence[Wish], previous: Watch | None) -> None:
+        """A read was requested; `previous` is the one that it catches up with."""
+        if new := [wish for wish in wishes if wish.created_at is not None]:
+            self._watches[read_id] = Watch(new, previous.first_read_at if previous else None)
+            self._weight += _weight(new)
+        while self._weight > _REMEMBERED:
+            self._pop(next(iter(self._watches)))
+
+    def acknowledged(self, read_id: int, snapshot: Snapshot) -> None:
+        """A read's first page has arrived, and its SUBACK is sent."""
+        self._answered_at = time.monotonic()
+        if (watch := self._watches.get(read_id)) is not None:
+            watch.snapshot = snapshot
+            watch.first_read_at = watch.first_read_at or self._answered_at
+            if watch.has_missed:
+                self._catch_up(read_id)
+            elif self._is_old(watch):
+                self._pop(read_id)
+
+    def _missed(self, event: RetainedMissed) -> None:
+        self._catch_up(event.read_id)
+
+    def _coordinator_changed(self, _: CoordinatorChanged) -> None:
+        for read_id in [read_id for read_id, watch in self._watches.items() if not self._is_old(watch)]:
+            self._catch_up(read_id)
+
+    def _catch_up(self, read_id: int) -> None:
+        if (watch := self._watches.get(read_id)) is None:
+            return
+        if watch.snapshot is None:
+            watch.has_missed = True
+            return
+        self._pop(read_id)
+        for wish in watch.wishes:
+            if wish.holder.connection is not None:
+                self._read_again(wish.holder.connection, watch)
+                return
+
+    def _is_old(self, watch: Watch) -> bool:
+        return watch.first_read_at is not None and self._answered_at - watch.first_read_at > _RACE_SECONDS
+
+    def _pop(self, read_id: int) -> None:
+        self._weight -= _weight(self._watches.pop(read_id).wishes)
+
+
+def _weight(wishes: Sequence[Wish]) -> int:
+    return sum(filter_weight(wish.filter) for wish in wishes)
