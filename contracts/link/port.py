@@ -62,12 +62,31 @@ class InboundMessage:
     qos: int
     retain: bool
     headers: Headers
-    """Those of `contracts.publish_record`, without routes."""
+    """Those of `contracts.publish_record`, without the packet id and routes."""
     client_id: str
     connection_id: str
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
+
+    def __init__(
+        self,
+        topic: str,
+        payload: bytes,
+        qos: int,
+        retain: bool,
+        headers: Headers,
+        client_id: str = "",
+        connection_id: str = "",
+        exchange: int = 0,
+    ) -> None:
+        self.topic, self.payload, self.headers = topic, payload, headers
+        self.qos, self.retain = qos, retain
+        self.client_id, self.connection_id, self.exchange = client_id, connection_id, exchange
+
+    def postpone(self) -> bool:
+        """Called when it must wait for the router in this process's memory. False rejects it instead."""
+        return True
 
     def is_withdrawn(self) -> bool:
         """Whether it must not be written any more; it is then settled with `FENCED`."""

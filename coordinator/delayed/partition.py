@@ -16,32 +16,32 @@ log = logging.getLogger(__name__)
 
 
 class DelayedPartition:
-    """A partition that the group has given to this gateway."""
+    """A partition that is assigned to this coordinator."""
 
     def __init__(self, takeover: Takeover, topic: str) -> None:
         """Load it. Raises `KafkaException`."""
         self.number = takeover.partition
-        self.agenda = TimerQueue()
+        self.timers = TimerQueue()
         self.next_offset = takeover.offsets.end(topic, self.number)
-        """All records before it are in the agenda."""
+        """All records before it are in `timers`."""
         # Batch by batch, because the waiting payloads need not fit into memory.
         for records in takeover.reader.batches(topic, self.number, 0, self.next_offset):
             for message in last_per_key([records]):
                 self.take(message)
 
     def take(self, message: Message) -> None:
-        """Take a record of the partition."""
+        """Apply a record of the partition."""
         _, offset = position_of(message)
         self.next_offset = max(self.next_offset, offset + 1)
         key = message.key() or b""
         value = message.value()
         if value is None:
-            self.agenda.remove(key)
+            self.timers.remove(key)
             return
         try:
             delayed_record.decode_key(key)
             due_ms = delayed_record.decode_due(record_headers(message))
         except RecordError as error:
-            log.warning("delayed record %d:%d is skipped: %s", self.number, offset, error)
+            log.warning("Skipping delayed record %d:%d: %s", self.number, offset, error)
             return
-        self.agenda.put(key, due_ms, offset, len(value))
+        self.timers.put(key, due_ms, offset, len(value))

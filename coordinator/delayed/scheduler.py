@@ -1,4 +1,4 @@
-"""The delayed-message scheduler, for the partitions of `tbmq.msg.delayed` that are assigned to this gateway.
+"""The delayed-message scheduler, for the partitions of `tbmq.msg.delayed` that are assigned to this coordinator.
 
 A due message and its tombstone are written in one transaction under the partition's own transactional id, so the
 message is published exactly once.
@@ -6,86 +6,56 @@ message is published exactly once.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 
 from contracts import delayed_record, publish_record
 from contracts import headers as h
+from contracts.consumer_groups import schedulers_group
 from contracts.errors import RecordError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from contracts.ordering import TopicPartitioner
-from contracts.record_sizes import record_bytes
+from contracts.link.port import InboundMessage, Result
 from contracts.wall_clock import epoch_ms
+from coordinator.context import CoordinatorContext
 from coordinator.delayed.partition import DelayedPartition
-from coordinator.publishing.publications import Publication, publish
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import RouteHeaders
-from kafkaio import Kafka, Message
+from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
+from kafkaio import Message
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
-from telemetry.counters import Counters
 
-PORTION = 500  # messages published in one transaction …
-PORTION_BYTES = 8 << 20  # … and their bytes, which are in memory meanwhile
+log = logging.getLogger(__name__)
+
+_BATCH_MESSAGES = 500  # messages per transaction
+_BATCH_BYTES = 8 << 20  # their payloads are in memory meanwhile
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
 
 
-@dataclass(frozen=True)
-class SchedulerSetting:
-    """Where a timekeeper finds what it works with."""
-
-    kafka: Kafka
-    topics: KafkaTopics
-    name: str
-    """Under which it is a member of the group."""
-    session_timeout_ms: int
-    counters: Counters
-    partitioner: TopicPartitioner
-    """Of `tbmq.msg.all`."""
-
-    @property
-    def node(self) -> str:
-        """The gateway: what is before its boot."""
-        return self.name.partition(":")[0]
-
-
-def schedulers_group(prefix: str) -> str:
-    """The name of the timekeepers' consumer group, one for each cluster that a Kafka serves."""
-    return "sluicemq-delayed" if prefix == DEFAULT_PREFIX else f"sluicemq-delayed-{prefix}"
-
-
 class Scheduler(Role[DelayedPartition]):
-    """One for each gateway."""
+    """One for each coordinator."""
 
     def __init__(
-        self, setting: SchedulerSetting, headers: Callable[[Callable[[], bool]], RouteHeaders]
+        self, context: CoordinatorContext, make_publisher: Callable[[Callable[[], bool]], BatchPublisher]
     ) -> None:
-        """Args: `headers` makes the source of in-band routes, given a function that says whether to stop."""
-        self._setting, self._topics = setting, setting.topics
+        self._node, self._topics, self._counters = context.node, context.topics, context.counters
         spec = GroupSpec(
             name="Delayed-message scheduler",
-            kafka=setting.kafka,
+            kafka=context.kafka,
             group=schedulers_group(self._topics.prefix),
             topic=self._topics.delayed,
-            client_id=setting.name,
-            session_timeout_ms=setting.session_timeout_ms,
+            client_id=context.member,
+            session_timeout_ms=context.session_timeout_ms,
             transactional_id=lambda number: f"{self._topics.delayed}-{number}",
             commits_offsets=False,
         )
         self.worker = GroupWorker(spec, self)
-        self._headers = headers(self.worker.stopping.is_set)
-        self._reader = RangeReader(setting.kafka, is_cancelled=self.worker.stopping.is_set)
-
-    def start(self) -> None:
-        """Join the group."""
-        self.worker.start()
+        self._publisher = make_publisher(self.worker.stopping.is_set)
+        self._reader = RangeReader(context.kafka, is_cancelled=self.worker.stopping.is_set)
 
     def stop(self) -> None:
         """Leave the group. Blocks."""
         self.worker.stop()
-        self._headers.close()
+        self._publisher.close()
         self._reader.close()
 
     def load(self, takeover: Takeover) -> DelayedPartition:
@@ -94,7 +64,7 @@ class Scheduler(Role[DelayedPartition]):
 
     def idle_seconds(self, states: Collection[DelayedPartition]) -> float:
         """See `Role`."""
-        due = [at for one in states if (at := one.agenda.next_due_ms) is not None]
+        due = [at for one in states if (at := one.timers.next_due_ms) is not None]
         return min(max(min(due) - epoch_ms(), 0) / 1_000, _IDLE) if due else _IDLE
 
     def process(self, batch: GroupBatch[DelayedPartition]) -> None:
@@ -103,54 +73,47 @@ class Scheduler(Role[DelayedPartition]):
             for record in batch.records.get(number, ()):
                 partition.take(record)
             now_ms = epoch_ms()
-            if due := partition.agenda.take_due(now_ms, PORTION, PORTION_BYTES):
+            if due := partition.timers.take_due(now_ms, _BATCH_MESSAGES, _BATCH_BYTES):
                 batch.changed.add(number)
                 self._publish(batch, partition, due)
-            partition.agenda.retry_postponed(now_ms)
+            partition.timers.retry_postponed(now_ms)
 
     def _publish(
         self, batch: GroupBatch[DelayedPartition], partition: DelayedPartition, due: list[tuple[bytes, int]]
     ) -> None:
         records = self._reader.at(self._topics.delayed, partition.number, [offset for _, offset in due])
-        messages = [records[offset] for _, offset in due if offset in records]
-        wanted = [
-            (*_topic_and_qos(one), record_bytes(one.key() or b"", one.value(), record_headers(one)))
-            for one in messages
-        ]
-        headers = self._headers.of(wanted)
         now_ms = epoch_ms()
-        gone = [key for key, offset in due if offset not in records]
-        published: list[bytes] = []
-        publications: list[Publication] = []
-        for message, (topic, _, _), routes in zip(messages, wanted, headers, strict=True):
-            key, value = message.key() or b"", message.value() or b""
-            publisher = h.first(record_headers(message), h.CLIENT_ID) or b""
-            if isinstance(routes, RoutesTooLargeError) or partition.agenda.is_blocked(publisher):
-                due_ms = delayed_record.decode_due(record_headers(message))
-                partition.agenda.postpone(key, due_ms, publisher, now_ms)
+        found = [(key, records[offset]) for key, offset in due if offset in records]
+        messages = [self._message(record, now_ms) for _, record in found]
+        finished: list[bytes] = []
+        ready: list[Prepared] = []
+        for (key, record), outcome in zip(found, self._publisher.prepare(messages), strict=True):
+            client_id = h.first(record_headers(record), h.CLIENT_ID) or b""
+            if outcome is None or partition.timers.is_blocked(client_id):
+                partition.timers.postpone(
+                    key, delayed_record.decode_due(record_headers(record)), client_id, now_ms
+                )
                 continue
-            found = delayed_record.published_headers(record_headers(message), now_ms, self._setting.node)
-            publications.append(Publication(topic.encode(), value, found, routes))
-            published.append(key)
+            finished.append(key)
+            if isinstance(outcome, Result):
+                log.warning("Dropped the delayed message %r: %s", key[:120], outcome.error)
+            else:
+                ready.append(outcome)
         with batch.transaction(partition.number) as transaction:
-            for key in published:
+            for key in finished:
                 transaction.produce(self._topics.delayed, None, key, partition=partition.number)
-            publish(
-                transaction,
-                self._topics,
-                self._setting.partitioner,
-                publications,
-                self._headers.subscriptions_read,
-            )
-        for key in (*published, *gone):
-            partition.agenda.remove(key)
-        self._setting.counters.delayed_published += len(published)
+            self._publisher.write(transaction, ready)
+        for key in finished + [key for key, offset in due if offset not in records]:
+            partition.timers.remove(key)
+        self._counters.delayed_published += len(ready)
 
-
-def _topic_and_qos(message: Message) -> tuple[str, int]:
-    topic, _ = delayed_record.decode_key(message.key())
-    try:
-        record = publish_record.decode(topic, b"", record_headers(message))
-    except RecordError:  # whoever wrote it; the router does with it what it does with such records
-        return topic.decode(errors="replace"), 2
-    return record.topic, record.qos
+    def _message(self, record: Message, now_ms: int) -> InboundMessage:
+        topic, _ = delayed_record.decode_key(record.key())
+        published = delayed_record.published_headers(record_headers(record), now_ms, self._node)
+        headers = [(name, value or b"") for name, value in published]
+        try:
+            qos = publish_record.decode(topic, b"", headers).qos
+        except RecordError:  # from another producer; later stages count and skip it
+            qos = 2
+        retain = publish_record.RETAIN_HEADERS[True] in headers
+        return InboundMessage(topic.decode(errors="replace"), record.value() or b"", qos, retain, headers)

@@ -1,4 +1,4 @@
-"""What is due when; pure.
+"""The due times of delayed messages. No I/O.
 
 A message costs its key and a few numbers here, whatever its size: it is read again when it is due.
 """
@@ -13,34 +13,34 @@ RETRY_MS = 1_000
 
 
 class TimerQueue:
-    """The messages of one partition that are to come, by due time, then in the log's order."""
+    """The waiting messages of one partition, by due time, then in the log's order."""
 
     def __init__(self) -> None:
-        self._places: dict[bytes, tuple[int, int]] = {}  # key -> (offset, bytes)
+        self._entries: dict[bytes, tuple[int, int]] = {}  # key -> (offset, bytes)
         self._heap: list[tuple[int, int, bytes]] = []
         self._postponed: dict[bytes, list[tuple[int, int, bytes]]] = {}  # heap entries, by publisher
         self._retry_at_ms = 0
 
     def __len__(self) -> int:
-        return len(self._places)
+        return len(self._entries)
 
     def put(self, key: bytes, due_ms: int, offset: int, size: int) -> None:
-        """A message of so many bytes is to come; one that had the same key is replaced."""
-        self._places[key] = offset, size
+        """Add a message of `size` bytes, replacing any with the same key."""
+        self._entries[key] = offset, size
         heapq.heappush(self._heap, (due_ms, offset, key))
 
     def remove(self, key: bytes) -> None:
-        """It comes no more: it has been published, or withdrawn."""
-        self._places.pop(key, None)
+        """Remove a published or cancelled message."""
+        self._entries.pop(key, None)
 
     @property
     def next_due_ms(self) -> int | None:
-        """When the next is due; None when nothing is to come."""
+        """The earliest due time; None if the queue is empty."""
         self._skip()
         return self._heap[0][0] if self._heap else None
 
     def take_due(self, now_ms: int, most: int, most_bytes: int) -> list[tuple[bytes, int]]:
-        """The (key, offset) of what is due, the longest overdue first: so many at most, until they fill the bytes.
+        """The (key, offset) of due messages, earliest first, up to a count and a total size.
 
         They still count; `remove` those that were published, and `postpone` the others.
         """
@@ -50,7 +50,7 @@ class TimerQueue:
         """Set a message from `take_due` aside. It keeps its due time, and so its place in the order."""
         if not self._postponed:
             self._retry_at_ms = now_ms + RETRY_MS
-        self._postponed.setdefault(publisher, []).append((due_ms, self._places[key][0], key))
+        self._postponed.setdefault(publisher, []).append((due_ms, self._entries[key][0], key))
 
     def is_blocked(self, publisher: bytes) -> bool:
         """Whether a publisher has a postponed message, which its later ones must not overtake (I3)."""
@@ -69,9 +69,9 @@ class TimerQueue:
         while most > 0 and most_bytes > 0 and (due_ms := self.next_due_ms) is not None and due_ms <= now_ms:
             _, offset, key = heapq.heappop(self._heap)
             most -= 1
-            most_bytes -= self._places[key][1]
+            most_bytes -= self._entries[key][1]
             yield key, offset
 
     def _skip(self) -> None:
-        while self._heap and self._places.get(self._heap[0][2], (-1, 0))[0] != self._heap[0][1]:
+        while self._heap and self._entries.get(self._heap[0][2], (-1, 0))[0] != self._heap[0][1]:
             heapq.heappop(self._heap)

@@ -1,83 +1,88 @@
-"""QoS 2 from the client, in sessions that outlive their connection: exactly once, whatever dies in between (I5).
+"""Logs the inbound QoS 2 exchanges of persistent sessions, so that each message is published exactly once (I5).
 
-Each step is in the session's log before it has an effect that the client could see:
+* `q2_begun` is durable before the message is appended. It names the partition and a floor for the message's offset.
+* `q2_confirmed` follows the append. Nothing waits for it; it only saves `qos2_recovery` a search.
+* The edge logs `q2_released` before PUBCOMP.
 
-* `q2_begun` before the message is appended to `tbmq.msg.all`, with the place from which on it would stand there;
-* `q2_confirmed` after that, unwaited for: it only saves a search;
-* `q2_released` before PUBCOMP, so that the packet id is free before the client uses it again.
-
-Whoever goes on with a session that has begun an exchange looks in `tbmq.msg.all` (settling.py): if the message is
-there, its client is sent PUBREC; if not, the client's repetition is a new message.
+The floor is the partition's current end. A cached offset could lie below an earlier use of the packet id through another
+node, and recovery would mistake that message for this one.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.ordering import TopicPartitioner
-from contracts.session_event import (
-    ExchangeBegun,
-    ExchangeConfirmed,
-    ExchangeReleased,
-    SessionEvent,
-)
-from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.mqtt.packets import Publish
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Durable
+from contracts import delayed_record, session_event
+from contracts.kafka_topics import KafkaTopics
+from contracts.link.port import Done, InboundMessage, Log, Result
+from contracts.session_event import ExchangeBegun, ExchangeConfirmed, SessionEvent
+from coordinator.context import CoordinatorContext
+from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.end_offsets import EndOffsets, Ends
+from kafkaio.offsets import Partition
 
 
 class Exchanges:
-    """The exchanges of this gateway's persistent clients."""
+    """Holds a message, and its connection's later ones (I3), until its `q2_begun` is durable."""
 
     def __init__(
-        self, partitioner: TopicPartitioner, marks: DeduplicationOffsets,
-        tell: Callable[[str, SessionEvent, Durable | None], None],
-        delayed_place: Callable[[str], tuple[int, int]] | None = None,
-    ) -> None:  # fmt: skip
-        """Prepare to take exchanges.
+        self,
+        context: CoordinatorContext,
+        delaying: Delaying,
+        ends: EndOffsets,
+        release: Callable[[InboundMessage], None],
+    ) -> None:
+        self.queues: dict[str, deque[InboundMessage]] = {}
+        """By connection id."""
+        self._topics, self._partitioner, self._logs = context.topics, context.partitioner, context.logs
+        self._delaying, self._ends, self._release = delaying, ends, release
+        self._unlogged: set[InboundMessage] = set()
 
-        Args:
-            partitioner: Maps topics to the partitions of `tbmq.msg.all`.
-            marks: What this gateway has seen of them; what is appended later stands behind it.
-            tell: Appends a session's event for its owner.
-            delayed_place: Tells the source partition, and the place from which on, of a publish to `$delayed/…`.
-        """
-        self._partitioner = partitioner
-        self._marks = marks
-        self._tell = tell
-        self._delayed_place = delayed_place
+    def add(self, message: InboundMessage) -> None:
+        """Hold a message that begins an exchange, or whose connection is in `queues`."""
+        self.queues.setdefault(message.connection_id, deque()).append(message)
+        if message.exchange:
+            self._unlogged.add(message)
+            source = self._source(message.topic)
+            self._ends.get([locate(self._topics, source)], partial(self._begin, message, source))
 
-    def begin(self, connection: Connection, packet: Publish, durable: Durable) -> None:
-        """Log the start of a QoS 2 exchange. Its message may be appended once that is durable."""
-        handle = connection.handle
-        if handle is None:
-            return
-        begun = ExchangeBegun(handle.id, packet.packet_id, *self._place(packet.topic))
-        self._tell(handle.client_id, begun, durable)
+    def confirm(self, message: InboundMessage) -> None:
+        """Log that an exchange's message is durable."""
+        self._log(message, ExchangeConfirmed(message.connection_id, message.exchange))
 
-    def _place(self, topic: str) -> tuple[int, int]:
-        if self._delayed_place is not None and topic.startswith(DELAYED_PREFIX):
-            return self._delayed_place(topic)
-        source = self._partitioner.partition(topic.encode())
-        return source, self._marks.seen(source) + 1
+    def _source(self, topic: str) -> int:
+        if topic.startswith(delayed_record.DELAYED_PREFIX):
+            return delayed_record.SOURCES + self._delaying.slot(topic).partition
+        return self._partitioner.partition(topic.encode())
 
-    def confirmed(self, connection: Connection, packet_id: int) -> None:
-        """Its message is in Kafka."""
-        if connection.handle is not None:
-            self._tell(connection.client_id, ExchangeConfirmed(connection.handle.id, packet_id), None)
+    def _begin(self, message: InboundMessage, source: int, ends: Ends) -> None:
+        begun = ExchangeBegun(
+            message.connection_id, message.exchange, source, ends[locate(self._topics, source)]
+        )
+        self._log(message, begun, partial(self._begun, message))
 
-    def release(self, connection: Connection, packet_id: int) -> None:
-        """PUBREL came: note it, then PUBCOMP."""
-        handle = connection.handle
-        if handle is None:
-            return
+    def _begun(self, message: InboundMessage, result: Result) -> None:
+        self._unlogged.remove(message)
+        queue = self.queues[message.connection_id]
+        if result.error is not None:
+            queue.remove(message)
+        while queue and queue[0] not in self._unlogged:
+            self._release(queue.popleft())
+        if not queue:
+            del self.queues[message.connection_id]
+        if result.error is not None:
+            message.settle(result)
 
-        def durable(error: KafkaError | None, _: Message) -> None:
-            if error is None:
-                connection.core.confirm_release(packet_id)
-                connection.changed()
+    def _log(self, message: InboundMessage, event: SessionEvent, done: Done | None = None) -> None:
+        self._logs.append(
+            Log.SESSION_EVENTS, message.client_id.encode(), session_event.encode(event), (), done
+        )
 
-        self._tell(handle.client_id, ExchangeReleased(handle.id, packet_id), durable)
+
+def locate(topics: KafkaTopics, source: int) -> Partition:
+    """The Kafka topic and partition that an exchange's `source_partition` stands for."""
+    if source >= delayed_record.SOURCES:
+        return topics.delayed, source - delayed_record.SOURCES
+    return topics.publishes, source

@@ -8,13 +8,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
+from contracts.link.port import InboundMessage
+from contracts.link.publishing import ROUTER_BEHIND
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from edge.gateway.connections.connection import Connection
-
-if TYPE_CHECKING:
-    from edge.gateway.publish.ingress import Held
 
 log = logging.getLogger(__name__)
 
@@ -23,38 +20,38 @@ RETRY_SECONDS = 0.25
 
 
 class PostponedPublishes:
-    """One queue for each client that waits."""
+    """One queue for each connection that waits."""
 
-    def __init__(self, fresh: PendingRoutes, retry: Callable[[Held], None]) -> None:
-        """Args: `retry` gets the head of a queue once its routes fit, and must lead to a call of `resume`."""
-        self._fresh, self._retry = fresh, retry
+    def __init__(self, routes: PendingRoutes, retry: Callable[[InboundMessage], None]) -> None:
+        """Args: `retry` gets the head of a queue once its routes fit, and must pass it to `resume_or_add`."""
+        self._routes, self._retry = routes, retry
         self._loop = asyncio.get_running_loop()
-        self.queues: dict[Connection, list[Held]] = {}
-        self.bytes = 0
+        self.queues: dict[str, list[InboundMessage]] = {}
 
-    def add(self, held: Held, room: int = 0) -> None:
-        """Queue a publish. If it is its client's first, it waits until its routes take at most `room` bytes."""
+    def add(self, message: InboundMessage, room: int = 0) -> None:
+        """Queue or reject a publish. The head of a queue waits until its routes take at most `room` bytes."""
+        if not message.postpone():
+            message.settle(ROUTER_BEHIND)
+            return
         if not self.queues:
             log.warning(
                 "A publish on %r matches too many new subscriptions; it waits until the router has loaded them",
-                held.packet.topic[:80],
-                extra={"client": held.connection.client_id, "topic": held.packet.topic},
+                message.topic[:80],
+                extra={"client": message.client_id, "topic": message.topic},
             )
-        if held.connection not in self.queues:
-            self._loop.call_later(RETRY_SECONDS, self._check, held, room)
-        self.queues.setdefault(held.connection, []).append(held)
-        self.bytes += held.size
+        if message.connection_id not in self.queues:
+            self._loop.call_later(RETRY_SECONDS, self._check, message, room)
+        self.queues.setdefault(message.connection_id, []).append(message)
 
-    def resume(self, held: Held) -> list[Held]:
-        """Remove and return the queue that begins with this publish; empty if it is a later one."""
-        if self.queues[held.connection][0] is not held:
-            return []
-        queue = self.queues.pop(held.connection)
-        self.bytes -= sum(one.size for one in queue)
-        return queue
+    def resume_or_add(self, message: InboundMessage) -> list[InboundMessage]:
+        """Remove and return the queue that begins with this publish, or add a later publish to it."""
+        if self.queues[message.connection_id][0] is message:
+            return self.queues.pop(message.connection_id)
+        self.add(message)
+        return []
 
-    def _check(self, held: Held, room: int) -> None:
-        if held.connection.is_given_up or self._fresh.fits(held.packet.topic, held.packet.qos, room):
-            self._retry(held)
+    def _check(self, message: InboundMessage, room: int) -> None:
+        if message.is_withdrawn() or self._routes.fits(message.topic, message.qos, room):
+            self._retry(message)
         else:
-            self._loop.call_later(RETRY_SECONDS, self._check, held, room)
+            self._loop.call_later(RETRY_SECONDS, self._check, message, room)

@@ -1,4 +1,4 @@
-"""Probing: sends this gateway's probes through the router, and prunes fresh routes by their answers."""
+"""Sends the coordinator's probes through the router, and prunes pending routes by their answers."""
 
 from __future__ import annotations
 
@@ -18,20 +18,27 @@ from kafkaio.records import position_of
 
 log = logging.getLogger(__name__)
 
-_IDLE = 10  # with no fresh route to prune, one probe in this many intervals: enough to tell whether the router lives
-_SILENT = 10  # as many outstanding probes mean that the router is down
+_IDLE = 10  # intervals between probes while there is no route to prune
+_UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
 
 
 class Probing:
     """Sends a probe to every partition of `tbmq.msg.all` at a steady interval."""
 
     def __init__(
-        self, topic: str, source_partitions: int, node: str, appender: Appender, fresh: PendingRoutes,
-        view: RouterView, interval: float, on_first_answer: Callable[[], None],
-    ) -> None:  # fmt: skip
+        self,
+        topic: str,
+        source_partitions: int,
+        node: str,
+        appender: Appender,
+        routes: PendingRoutes,
+        view: RouterView,
+        interval: float,
+        on_first_answer: Callable[[], None],
+    ) -> None:
         self._topic, self._partitions, self._node = topic, source_partitions, node
         self._appender = appender
-        self._fresh = fresh
+        self._routes = routes
         self._view = view
         self._interval = interval
         self._on_first_answer = on_first_answer
@@ -40,31 +47,30 @@ class Probing:
         self._sequence = 0
         self._last_offsets: dict[int, int] = {}
         self._skipped = 0
-        self.on_latency: Callable[[float], None] = lambda _: None
-        """Told, for each probe that is answered in full, how many seconds that took."""
+        self._latency_listeners: list[Callable[[float], None]] = []
+
+    def on_latency(self, listener: Callable[[float], None]) -> None:
+        """Report the seconds that each completed probe took."""
+        self._latency_listeners.append(listener)
 
     def start(self) -> None:
-        """Send the first probe, and go on."""
+        """Start probing."""
         self._tick()
 
     def stop(self) -> None:
-        """Send no more."""
+        """Stop probing."""
         if self._timer:
             self._timer.cancel()
-
-    def hurry(self) -> None:
-        """Send one now, unless an answer is due: something waits for the downlink to pass a place."""
-        if not self._view.outstanding:
-            self._send()
 
     def answered(self, answer: ProbeAnswer) -> None:
         """Take a probe's answer from this node's downlink."""
         if not self._view.answered(answer, self._loop.time()):
             return
         if self._view.latency is not None:
-            self.on_latency(self._view.latency)
-        for partition in self._fresh.partitions:
-            self._fresh.prune(partition, self._view.version(partition))
+            for listener in self._latency_listeners:
+                listener(self._view.latency)
+        for partition in self._routes.partitions:
+            self._routes.prune(partition, self._view.version(partition))
         if self._view.completed == 1:
             self._on_first_answer()
 
@@ -86,13 +92,13 @@ class Probing:
 
     @property
     def backlog(self) -> int:
-        """Records before this gateway's newest probes that nothing shows that the router has passed."""
+        """Records before the newest probes that are not known to be routed."""
         return self._view.backlog or 0
 
     def _tick(self) -> None:
         self._timer = self._loop.call_later(self._interval, self._tick)
         self._skipped += 1
-        is_idle = self._view.completed and not len(self._fresh) and not self._view.outstanding
+        is_idle = self._view.completed and not len(self._routes) and not self._view.outstanding
         if is_idle and self._skipped < _IDLE:
             return
         self._skipped = 0
@@ -101,9 +107,9 @@ class Probing:
     def _send(self) -> None:
         self._sequence += 1
         outstanding = self._view.outstanding
-        if outstanding and outstanding % _SILENT == 0:
+        if outstanding and outstanding % _UNRESPONSIVE == 0:
             log.warning("the router has not answered the last %d probes: messages wait in Kafka", outstanding)
-        if outstanding > _SILENT and self._appender.pending:
+        if outstanding > _UNRESPONSIVE and self._appender.pending:
             return  # Kafka stalls; more probes would only lengthen its queue
         headers = probe_record.encode_headers(self._node, self._sequence)
         self._view.sent(self._sequence, self._loop.time())
@@ -114,7 +120,7 @@ class Probing:
                     self._topic, None, probe_record.PROBE_KEY.encode(), headers, written, partition
                 )
             except BufferError:
-                return  # Kafka stalls; the next probe does as well
+                return  # Kafka stalls; the next probe replaces this one
 
     def _written(self, earlier_offset: int, error: KafkaError | None, message: Message) -> None:
         """Handle a probe's delivery report. Raising here stops the appender, and with it the gateway (I16)."""

@@ -1,84 +1,60 @@
-"""Finds out what became of QoS 2 exchanges that clients had begun elsewhere, before they are let in again.
+"""Determines the outcome of a resumed session's unconfirmed QoS 2 exchanges (I5).
 
-When a gateway was killed, all of its publishers come back at once, each with a window full of them; so all that wait
-share one look at `tbmq.msg.all`, and who has gone meanwhile is not looked for.
+If the message is in Kafka, the client's retransmission gets PUBREC only. Otherwise it is a new message. All publishers of
+a killed gateway return at once, so those that wait share one search.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
-from dataclasses import dataclass, replace
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
-from contracts.session_event import Granted
-from coordinator.forwarding.batches import RetriedBatches
-from coordinator.forwarding.ranges import OffsetRangeReader
+from contracts.link.publishing import ExchangesRecovered, RecoverExchanges
+from coordinator.publishing.exchange_search import ExchangeSearch
+from coordinator.services import Answer, Peer
 from kafkaio import KafkaException, Message
+from kafkaio.retried_batches import RetriedBatches
 
-KeepFound = Callable[[Collection[Message]], Awaitable[None]]
-"""Retains what was published, and asked for it, but may not have been retained."""
-
-
-@dataclass(frozen=True)
-class _Wanted:
-    granted: Granted
-    is_there: Callable[[], bool]
-    ready: Callable[[Granted], None]
+_Waiting = tuple[Peer, RecoverExchanges, Answer]
 
 
 class Qos2Recovery:
-    """Works in rounds: those who come while one is under way are in the next."""
+    """Serves `RecoverExchanges`."""
 
-    def __init__(self, stretches: OffsetRangeReader, keep_found: KeepFound) -> None:
-        self._stretches = stretches
-        self._keep_found = keep_found
-        self._rounds = RetriedBatches(
-            self._settle, lambda one: one.is_there(), (KafkaException,), "what %d clients had begun"
+    def __init__(
+        self, search: ExchangeSearch, retain: Callable[[Collection[Message]], Awaitable[None]]
+    ) -> None:
+        """Args: `retain` writes the retained records that the found messages still lack."""
+        self._search, self._retain = search, retain
+        self._thread = ThreadPoolExecutor(1, "qos2-recovery")
+        self._batches: RetriedBatches[_Waiting] = RetriedBatches(
+            self._recover, lambda one: not one[0].is_closed, (KafkaException,), "QoS 2 messages of %d clients"
         )
 
-    def settle(
-        self, granted: Granted, is_there: Callable[[], bool], ready: Callable[[Granted], None]
-    ) -> None:
-        """Find out about a grant's exchanges, however long that takes; then call back.
+    def recover(self, peer: Peer, query: RecoverExchanges, answer: Answer) -> None:
+        """Answer once Kafka has been searched, however long that takes."""
+        self._batches.add((peer, query, answer))
 
-        Args:
-            granted: Whose.
-            is_there: Whether the client still waits; else nothing is called back.
-            ready: Called with the grant, each of its exchanges confirmed, or gone.
-        """
-        self._rounds.add(_Wanted(granted, is_there, ready))
+    async def stop(self) -> None:
+        """Drop the open queries, and disconnect."""
+        self._batches.stop()
+        self._search.cancel()
+        await asyncio.to_thread(self._thread.shutdown)
+        await asyncio.to_thread(self._search.close)
 
-    def stop(self) -> None:
-        """Give up what is under way."""
-        self._rounds.stop()
-
-    async def _settle(self, round: list[_Wanted]) -> None:
-        begun = [
-            (one.granted.client_id, exchange)
-            for one in round
-            for exchange in one.granted.inbound
-            if exchange.state != "confirmed"
-        ]
-        loop = asyncio.get_running_loop()
-        found = await loop.run_in_executor(self._stretches.thread, self._stretches.find_published, begun)
-        await self._keep_found(found.values())  # before PUBREC goes out (I9)
-        for one in round:
-            if one.is_there():
-                one.ready(settled(one.granted, found))
-
-
-def settled(granted: Granted, found: Collection[tuple[str, int]]) -> Granted:
-    """A grant whose exchanges are each confirmed, or gone.
-
-    Args:
-        granted: As the owner has it.
-        found: (client id, packet id) of exchanges whose message is in Kafka.
-    """
-    return replace(
-        granted,
-        inbound=tuple(
-            replace(exchange, state="confirmed")
-            for exchange in granted.inbound
-            if exchange.state == "confirmed" or (granted.client_id, exchange.packet_id) in found
-        ),
-    )
+    async def _recover(self, batch: list[_Waiting]) -> None:
+        begun = {
+            (query.client_id, one)
+            for _, query, _ in batch
+            for one in query.exchanges
+            if one.state != "confirmed"
+        }
+        found = await asyncio.wrap_future(self._thread.submit(self._search.find, begun))
+        await self._retain(found.values())  # before PUBREC (I9)
+        for _, query, answer in batch:
+            published = (
+                one for one in query.exchanges if one.state == "confirmed" or (query.client_id, one) in found
+            )
+            answer(ExchangesRecovered(tuple(replace(one, state="confirmed") for one in published)))

@@ -1,4 +1,4 @@
-"""What this gateway knows of the router, from the answers to its probes alone: no clock is compared, nothing assumed.
+"""The router's progress, derived only from the answers to this node's probes.
 
 Pure data. A probe goes through every partition of `tbmq.msg.all`, and each is answered once for every partition of
 `tbmq.client.subscriptions`. A version counts only when all source partitions have answered with at least that.
@@ -11,12 +11,8 @@ from collections.abc import Container
 
 from contracts.probe_record import ProbeAnswer
 
-_MOST_OUTSTANDING = (
-    100  # older unanswered probes are forgotten: a router that is down for a day costs no memory
-)
-_LATENCIES = (
-    100  # of the last probes: minutes where subscriptions come and go, a quarter of an hour where not
-)
+_MAX_OUTSTANDING = 100  # bounds memory while the router is down
+_LATENCIES = 100  # recent probes whose latency is kept
 _RETIRE_SECONDS = 5.0  # two running generations can find a new partition leader a few seconds apart
 
 
@@ -36,7 +32,7 @@ class RouterView:
         self._written: dict[int, int] = {}  # source partition -> offset of the newest probe there
         self._routed: dict[int, int] = {}  # source partition -> offset of the newest probe that was answered
         self.latencies: deque[float] = deque(maxlen=_LATENCIES)
-        """Seconds from each completed probe's sending to its last answer, the last one last."""
+        """Seconds from each completed probe's sending to its last answer, oldest first."""
         self.generation: int | None = None
         """The one that answered last."""
         self.completed = 0
@@ -74,29 +70,29 @@ class RouterView:
         return tuple(map(self.version, self._tables)) if self._generations else ()
 
     def written(self, partition: int, offset: int) -> None:
-        """A probe stands in Kafka."""
+        """A probe is durable."""
         self._written[partition] = max(offset, self._written.get(partition, 0))
 
     def sent(self, sequence: int, at: float) -> None:
         """A probe goes out, with a copy to each source partition."""
         self._sent[sequence] = at
         self._answered[sequence] = {}
-        if len(self._sent) > _MOST_OUTSTANDING:
+        if len(self._sent) > _MAX_OUTSTANDING:
             oldest = next(iter(self._sent))
             del self._sent[oldest], self._answered[oldest]
         if self.waiting_since is None:
             self.waiting_since = at
 
     def answered(self, answer: ProbeAnswer, at: float) -> bool:
-        """Take an answer in; True when a generation has answered its probe in full: `version` may have risen."""
-        place = (answer.generation, answer.source_partition, answer.table_partition)
-        self._versions[place] = max(answer.table_version, self._versions.get(place, 0))
+        """Record an answer; True when a generation has answered its probe in full: `version` may have risen."""
+        key = (answer.generation, answer.source_partition, answer.table_partition)
+        self._versions[key] = max(answer.table_version, self._versions.get(key, 0))
         source = answer.source_partition
         self._routed[source] = max(answer.source_offset, self._routed.get(source, 0))
         self._generations[answer.generation] = None
         by_generation = self._answered.get(answer.sequence)
         if by_generation is None:
-            return False  # of a probe that was complete before, or of an earlier life of this node
+            return False  # already complete, an edge's, or from an earlier incarnation
         parts = by_generation.setdefault(answer.generation, set())
         parts.add((answer.source_partition, answer.table_partition))
         if len(parts) < len(self._sources) * len(self._tables):
@@ -105,10 +101,7 @@ class RouterView:
         self.generation = answer.generation
         self.completed += 1
         for old in [sequence for sequence in self._sent if sequence <= answer.sequence]:
-            del (
-                self._sent[old],
-                self._answered[old],
-            )  # a newer probe's answers say all that an older one's could
+            del self._sent[old], self._answered[old]  # superseded
         self.waiting_since = next(iter(self._sent.values()), None)
         self._retire(by_generation, at)
         return True
@@ -133,5 +126,5 @@ class RouterView:
                 self._generations[generation] = now
             elif now - silent_since >= _RETIRE_SECONDS:
                 del self._generations[generation]
-                for place in [place for place in self._versions if place[0] == generation]:
-                    del self._versions[place]
+                for key in [key for key in self._versions if key[0] == generation]:
+                    del self._versions[key]

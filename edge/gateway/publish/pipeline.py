@@ -1,80 +1,50 @@
-"""Publishes, on their way from clients to the router: what they pass, in which order, and what is asked beside it."""
+"""The facade of the publish path."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from typing import Protocol
 
-from coordinator.delayed.delayed_messages import DelayedMessages
-from coordinator.delayed.scheduler import SchedulerSetting
-from coordinator.publishing.exchanges import Exchanges
-from coordinator.publishing.probing import Probing
-from coordinator.publishing.router_view import RouterView
-from coordinator.subscriptions.route_headers import RouteHeaders
-from coordinator.subscriptions.tail import SubscriptionTail
-from coordinator.subscriptions.view import SubscriptionView
+from contracts.link.port import Result
+from contracts.session_event import ExchangeReleased
+from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import Admission
-from edge.gateway.publish.ingress import Held, Ingress
-from edge.gateway.sessions.requests import Requests
-from edge.gateway.subscriptions.retained.service import Retention
-from kafkaio.barrier import LogBarrier
-from telemetry.announcements import announce
+from edge.gateway.publish.ingress import Ingress
+from edge.gateway.publish.probes import Probes
+from edge.gateway.tracing.tracing import Tracing
 from telemetry.stall_watchdog import StallWatchdog
 
-Views = Callable[[Callable[[], bool]], SubscriptionView]
-"""How a thread has what this gateway knows of subscriptions brought up to date; given: whether it is to stop."""
+
+class SeenOffsets(Protocol):
+    """The offsets of `tbmq.msg.all` after which new subscriptions start."""
+
+    def see(self, partition: int, offset: int) -> None:
+        """Note an offset that exists."""
 
 
 class PublishPipeline:
-    """The parts, from the door to the log."""
-
-    pulse: StallWatchdog
-    """Set before the first client comes."""
+    """A PUBLISH enters at `admission.publish`, a will at `ingress.submit`, and a PUBREL at `release`."""
 
     def __init__(
         self,
-        life: EdgeContext,
-        tail: SubscriptionTail,
-        views: Views,
-        retention: Retention,
-        requests: Requests,
+        context: EdgeContext,
+        offsets: SeenOffsets,
+        tracing: Tracing,
+        session_events: SessionEvents,
+        watchdog: StallWatchdog,
     ) -> None:
-        config, topics = life.config, life.topics
-        self.ingress = Ingress(
-            topics.publishes,
-            life.appender,
-            life.fresh,
-            life.counters,
-            config.max_held_bytes,
-            check_payload_format=config.check_payload_format,
-            partition=life.partitioner.for_producer,
-            max_packet_size=config.max_packet_size,
-            on_durable=life.marks.see,
-        )
-        self.barrier: LogBarrier[Held] = LogBarrier(
-            life.kafka, topics.subscriptions, life.tables, tail, self._release
-        )
-        self.ingress.through(self.barrier.enter)
-        self.ingress.retaining = retention.writer
-        self.delayed = DelayedMessages(
-            SchedulerSetting(
-                life.kafka, topics, life.member, life.session_timeout_ms, life.counters, life.partitioner
-            ),
-            life.partitions[topics.delayed],
-            config.delayed_max,
-            lambda is_stopping: RouteHeaders(views(is_stopping), life.fresh, retention.writer.read_header),
-        )
-        delaying = self.delayed.delaying
-        self.exchanges = Exchanges(life.partitioner, life.marks, requests.send, delaying.place)
-        self.ingress.confirmed = self.exchanges.confirmed
-        self.admission = Admission(self.ingress, self.exchanges.begin, delaying, life.counters)
-        self.router_view = RouterView(life.sources, life.tables)
-        self.probing = Probing(
-            topics.publishes, life.sources, life.node, life.appender, life.fresh,
-            self.router_view, config.probe_interval, lambda: announce("ROUTED", {"node": life.node}),
-        )  # fmt: skip
-        retention.hurry = self.probing.hurry
+        self._session_events = session_events
+        self.ingress = Ingress(context, tracing, watchdog, offsets.see)
+        self.admission = Admission(self.ingress, context.counters)
+        self.probes = Probes(context.link)
 
-    def _release(self, held: list[Held]) -> None:
-        self.pulse.check()
-        self.ingress.release(held)
+    def release(self, connection: Connection, packet_id: int) -> None:
+        """Log a persistent session's PUBREL before PUBCOMP, so that the packet id is free when it is reused (I5)."""
+
+        def logged(result: Result) -> None:
+            if result.error is None:
+                connection.core.confirm_release(packet_id)
+                connection.changed()
+
+        self._session_events.send(connection.client_id, ExchangeReleased(connection.id, packet_id), logged)

@@ -1,0 +1,172 @@
+"""Publishes messages in Kafka transactions: those of remote edges and the inbox, wills, and due delayed messages.
+
+A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import NamedTuple
+
+from contracts import delayed_record, retained_record, session_event
+from contracts.errors import TopicError
+from contracts.headers import Headers
+from contracts.kafka_topics import MAX_PACKET_BYTES
+from contracts.link.port import InboundMessage, Result
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
+from contracts.session_event import ExchangeBegun, ExchangeConfirmed
+from coordinator.context import CoordinatorContext
+from coordinator.publishing.delaying import DelayedSlot, Delaying
+from coordinator.publishing.publisher import retained_headers, with_packet_id
+from coordinator.subscriptions.pending_routes import RoutesTooLargeError
+from coordinator.subscriptions.route_headers import Header, RouteHeaders
+from kafkaio import KafkaError, Message
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.producing import OnDelivery
+from kafkaio.record_limits import record_limit
+from kafkaio.records import position_of, record_headers
+from kafkaio.transactions import Transaction
+
+_Position = tuple[int, int]
+_ADDED_BYTES = 512  # headers may grow after an edge has accepted a message: the scheduler adds its node id
+
+
+class Prepared(NamedTuple):
+    """A message that is ready to be written."""
+
+    message: InboundMessage
+    routes: Header | None = None
+    subscriptions_read: Header | None = None
+    """Set if it is to be retained: how far the subscription log had been read for `routes`."""
+    slot: DelayedSlot | None = None
+    """Set if it goes to `tbmq.msg.delayed`."""
+
+
+class BatchPublisher:
+    """For one thread. Methods block, and raise `KafkaException` or `KafkaNotReadyError`; abort the transaction then."""
+
+    def __init__(self, context: CoordinatorContext, routes: RouteHeaders, delaying: Delaying) -> None:
+        self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
+        self._routes, self._delaying = routes, delaying
+        self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
+
+    def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:
+        """Pass the barrier (I2), without side effects.
+
+        Returns:
+            For each message: what to `write`, why it is rejected, or None if its pending routes do not fit yet. Its
+            publisher's later messages must then wait too (I3).
+        """
+        sizes = [record_bytes(one.topic.encode(), one.payload, one.headers) for one in messages]
+        if max(sizes, default=0) > self._max_bytes:  # the cluster may allow more than the default
+            packet_bytes = packet_limit(record_limit(self._kafka, self._topics.publishes))
+            self._max_bytes = packet_bytes + ENVELOPE_BYTES + _ADDED_BYTES
+        found = self._routes.of(
+            [(one.topic, one.qos, size) for one, size in zip(messages, sizes, strict=True)]
+        )
+        outcomes: list[Prepared | Result | None] = []
+        delayed = 0
+        for message, size, routes in zip(messages, sizes, found, strict=True):
+            if size > self._max_bytes:
+                outcomes.append(
+                    Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
+                )
+            elif message.topic.startswith(delayed_record.DELAYED_PREFIX):
+                outcomes.append(self._delay(message, delayed))
+                delayed += isinstance(outcomes[-1], Prepared)
+            elif isinstance(routes, RoutesTooLargeError):
+                outcomes.append(None)
+            else:
+                outcomes.append(
+                    Prepared(message, routes, self._routes.subscriptions_read if message.retain else None)
+                )
+        return outcomes
+
+    def postpone(self, message: InboundMessage) -> Prepared:
+        """Turn a message that must wait into a delayed one, which the scheduler retries. Later ones may overtake it."""
+        return Prepared(message, slot=self._delaying.slot_after(0, message.topic))
+
+    def write(self, transaction: Transaction, prepared: Sequence[Prepared]) -> None:
+        """Add messages to an open transaction, in order."""
+        positions: dict[int, _Position | None] = {}  # of the messages that further records refer to
+
+        def delivered(index: int, error: KafkaError | None, record: Message) -> None:
+            if error is None and record.offset() is not None:
+                positions[index] = position_of(record)
+
+        for index, one in enumerate(prepared):
+            if one.subscriptions_read or one.message.exchange:
+                positions[index] = None
+                self._produce(transaction, one, partial(delivered, index))
+            else:
+                self._produce(transaction, one, None)
+        if positions:
+            transaction.flush()
+        for index, position in positions.items():
+            if position is None:
+                raise KafkaNotReadyError("Kafka did not report the offset of a publish")
+            message, _, read, _ = prepared[index]
+            if read:
+                self._retain(
+                    transaction, message.topic.encode(), message.payload, [*message.headers, read], position
+                )
+            if message.exchange:
+                self._log_exchange(transaction, prepared[index], position)
+
+    def retain(self, transaction: Transaction, record: Message) -> None:
+        """Write the retained record of a publish that is already in `tbmq.msg.all`."""
+        headers = [(name, value or b"") for name, value in record_headers(record)]
+        headers.append(self._routes.subscriptions_read)
+        self._retain(transaction, record.key() or b"", record.value(), headers, position_of(record))
+
+    def close(self) -> None:
+        """Disconnect, after the thread has ended."""
+        self._routes.close()
+
+    def _delay(self, message: InboundMessage, earlier: int) -> Prepared | Result:
+        try:
+            slot = self._delaying.slot(message.topic)
+        except TopicError as error:
+            return Result(str(error))
+        return (
+            Prepared(message, slot=slot)
+            if self._delaying.quota.has_room(earlier + 1)
+            else DELAYED_QUOTA_EXCEEDED
+        )
+
+    def _produce(self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None) -> None:
+        message = prepared.message
+        if prepared.slot is None:
+            topic, key, last = self._topics.publishes, message.topic.encode(), prepared.routes
+            partition = self._partitioner.for_producer(key)
+        else:
+            topic = self._topics.delayed
+            key, partition, last = prepared.slot
+            self._delaying.quota.reserve(key)
+        headers = [*with_packet_id(message), last] if last else with_packet_id(message)
+        transaction.produce(topic, message.payload, key, headers, partition, delivered)
+
+    def _retain(
+        self,
+        transaction: Transaction,
+        key: bytes,
+        payload: bytes | None,
+        headers: Headers,
+        position: _Position,
+    ) -> None:
+        """An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]."""
+        headers = [*retained_headers(headers), retained_record.id_header(*position)]
+        transaction.produce(self._topics.retained, payload or None, key, headers)
+
+    def _log_exchange(self, transaction: Transaction, prepared: Prepared, position: _Position) -> None:
+        message, (partition, offset) = prepared.message, position
+        source = partition if prepared.slot is None else delayed_record.SOURCES + partition
+        for event in (
+            ExchangeBegun(message.connection_id, message.exchange, source, offset),
+            ExchangeConfirmed(message.connection_id, message.exchange),
+        ):
+            transaction.produce(
+                self._topics.session_requests, session_event.encode(event), message.client_id.encode()
+            )

@@ -1,0 +1,39 @@
+"""Places publishes to `$delayed/<seconds>/<topic>` in `tbmq.msg.delayed`."""
+
+from __future__ import annotations
+
+import uuid
+from typing import NamedTuple
+
+from contracts import delayed_record
+from contracts.ordering import TopicPartitioner
+from contracts.wall_clock import epoch_ms
+from coordinator.publishing.delayed_quota import DelayedQuota
+
+
+class DelayedSlot(NamedTuple):
+    """What a delayed record adds to its message."""
+
+    key: bytes
+    partition: int
+    due_header: tuple[str, bytes]
+
+
+class Delaying:
+    """Any thread may use it."""
+
+    def __init__(self, partitioner: TopicPartitioner, quota: DelayedQuota) -> None:
+        self._partitioner = partitioner
+        self.quota = quota
+
+    def slot(self, delayed_topic: str) -> DelayedSlot:
+        """A new slot for a topic that starts with `$delayed/`; raises `TopicError`."""
+        return self.slot_after(*delayed_record.parse_delayed(delayed_topic))
+
+    def slot_after(self, seconds: int, topic: str) -> DelayedSlot:
+        """A new slot. One scheduler serves each ordering key, so messages that are due together keep their order."""
+        return DelayedSlot(
+            delayed_record.encode_key(topic, uuid.uuid4().hex),
+            self._partitioner.partition(topic.encode()),
+            delayed_record.due_header(epoch_ms() + seconds * 1_000),
+        )

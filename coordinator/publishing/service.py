@@ -1,0 +1,136 @@
+"""The facade of publishing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+
+from contracts import probe_record
+from contracts.errors import RecordError
+from contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
+from contracts.ordering import TopicPartitioner
+from coordinator.context import CoordinatorContext
+from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.edge_probes import EdgeProbes
+from coordinator.publishing.end_offsets import EndOffsets
+from coordinator.publishing.exchange_search import ExchangeSearch
+from coordinator.publishing.probing import Probing
+from coordinator.publishing.publisher import Publisher
+from coordinator.publishing.qos2_recovery import Qos2Recovery
+from coordinator.publishing.router_view import RouterView
+from coordinator.retained.service import RetainedService
+from coordinator.services import Answer, Peer
+from coordinator.subscriptions.service import SubscriptionService
+from kafkaio.barrier import LogBarrier
+from kafkaio.batches import Batch
+from kafkaio.offsets import from_end
+from kafkaio.reader import LogReader
+from kafkaio.records import record_headers
+from kafkaio.tail import LogTail
+from telemetry.announcements import announce
+
+
+class PublishingService:
+    """Create it in the event loop."""
+
+    def __init__(
+        self, context: CoordinatorContext, subscriptions: SubscriptionService, retained: RetainedService
+    ) -> None:
+        kafka, topics, partitions = context.kafka, context.topics, context.partitions
+        self._context, self._subscriptions = context, subscriptions
+        self._readers: list[LogTail | LogReader] = []
+        self.quota = DelayedQuota(context.config.delayed_max)
+        self._delaying = Delaying(
+            TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
+        )
+        self._ends = EndOffsets(kafka)
+        self._publisher = Publisher(
+            context,
+            partial(
+                LogBarrier, kafka, topics.subscriptions, partitions[topics.subscriptions], subscriptions.tail
+            ),
+            subscriptions.pending,
+            retained.writer,
+            self._delaying,
+            self._ends,
+        )
+        self.publish = self._publisher.publish
+        """`Link.publish` for the edge in this process."""
+        # Separate, so that a long search for a remote edge delays none of this gateway's own clients (I14).
+        self._recoveries = {
+            is_remote: Qos2Recovery(ExchangeSearch(kafka, topics, partitions), retained.keep_found)
+            for is_remote in (False, True)
+        }
+        self._edge_probes = EdgeProbes(context)
+        self.router_view = RouterView(partitions[topics.publishes], partitions[topics.subscriptions])
+        self.probing = Probing(
+            topics.publishes,
+            partitions[topics.publishes],
+            context.node,
+            context.appender,
+            subscriptions.pending,
+            self.router_view,
+            context.config.probe_interval,
+            self._routed,
+        )
+        context.services.on_request(ProbeAnswered, self._probe_answered)
+        context.services.on_query(GetPublishEnds, self._get_ends)
+        context.services.on_query(RecoverExchanges, self._recover)
+
+    def batch_publisher(self, is_stopping: Callable[[], bool]) -> BatchPublisher:
+        """A publisher for a thread, which closes it. Call this in the event loop."""
+        return BatchPublisher(self._context, self._subscriptions.route_headers(is_stopping), self._delaying)
+
+    def start(self) -> None:
+        """Start counting delayed messages, and reading probe answers; raises `KafkaNotReadyError`.
+
+        Call `probing.start` once the node serves: the first answer announces ROUTED.
+        """
+        context, topics = self._context, self._context.topics
+        if context.config.delayed_max:  # only a limit is worth reading all delayed messages
+            starts = dict.fromkeys(range(context.partitions[topics.delayed]), 0)
+            tail = LogTail(context.kafka, topics.delayed, starts, self.quota.take)
+            self._readers.append(tail)
+            tail.start()
+        if not context.has_edge:
+            reader = LogReader(
+                context.kafka, "probe-answers", self._read_answers, loop=asyncio.get_running_loop()
+            )
+            self._readers.append(reader)
+            reader.start([from_end(context.kafka, topics.downlink(context.node))])
+
+    async def stop(self) -> None:
+        """Stop all threads. Messages that have not passed the barrier stay unsettled."""
+        self.probing.stop()
+        await asyncio.gather(
+            self._ends.stop(),
+            asyncio.to_thread(self._publisher.stop),
+            *(recovery.stop() for recovery in self._recoveries.values()),
+            *(asyncio.to_thread(reader.stop) for reader in self._readers),
+        )
+
+    def _routed(self) -> None:
+        announce("ROUTED", {"node": self._context.node})
+        self._edge_probes.router_answered()
+
+    def _probe_answered(self, peer: Peer, request: ProbeAnswered) -> None:
+        if not peer.is_remote:  # a forged answer would prune routes that the router lacks
+            self.probing.answered(request.answer)
+
+    def _read_answers(self, batch: Batch) -> None:
+        for headers in filter(probe_record.is_answer, map(record_headers, batch.records)):
+            try:
+                self.probing.answered(probe_record.decode_answer(headers))
+            except RecordError:
+                self._context.counters.poison_records += 1
+
+    def _get_ends(self, _peer: Peer, _query: GetPublishEnds, answer: Answer) -> None:
+        topic = self._context.topics.publishes
+        partitions = [(topic, number) for number in range(self._context.partitions[topic])]
+        self._ends.get(partitions, lambda ends: answer(PublishEnds(tuple(ends[one] for one in partitions))))
+
+    def _recover(self, peer: Peer, query: RecoverExchanges, answer: Answer) -> None:
+        self._recoveries[peer.is_remote].recover(peer, query, answer)

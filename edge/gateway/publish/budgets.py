@@ -1,0 +1,95 @@
+"""Bounds the memory of unsettled publishes, per client and in total (I1, I10).
+
+Within the budgets, publishes wait for as long as Kafka takes. A client that exceeds one is not read until Kafka catches
+up. If Kafka stalls, reading resumes so that PINGREQ is answered: further QoS 0 is then dropped, and QoS 1 and 2 may use
+up to twice the budget.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+from edge.gateway.connections.connection import Connection
+from edge.gateway.publish.pending import PendingPublish
+
+_CLIENT_SHARE = 16  # one client may use a 16th of the total budget
+_STALL = 2.0  # seconds without a settled publish: one each for the barrier and the append
+_RECHECK = 1.0  # seconds between checks of a paused client
+
+
+class Budgets:
+    """Publishes that wait for the router have a second budget of the same size, so they pause no other client."""
+
+    def __init__(self, max_bytes: int) -> None:
+        self._max_total, self._max_client = max_bytes, max_bytes // _CLIENT_SHARE
+        self._held = self._postponed = 0
+        self._paused: set[Connection] = set()
+        self._loop = asyncio.get_running_loop()
+        self._progress_at = self._loop.time()
+
+    @property
+    def held_bytes(self) -> int:
+        """Bytes that wait for Kafka or for the router."""
+        return self._held + self._postponed
+
+    def charge(self, message: PendingPublish) -> bool:
+        """Account for a new publish; False if it must be dropped instead."""
+        connection, size = message.connection, message.size
+        if not self._held:  # Idle time is not a stall.
+            self._progress_at = self._loop.time()
+        if self._held + size > self._max_total or connection.held_bytes + size > self._max_client:
+            if message.qos == 0 and self._is_stalled:
+                return False
+            self._pause(connection)
+        self._held += size
+        connection.held_bytes += size
+        return True
+
+    def postpone(self, message: PendingPublish) -> bool:
+        """Move a publish to the second budget; False if that is full."""
+        if not message.is_postponed and self._postponed < self._max_total:
+            message.is_postponed = True
+            self._postponed += message.size
+            self._held -= message.size
+            self._progress_at = self._loop.time()
+            self._resume_paused()
+        return message.is_postponed
+
+    def refund(self, message: PendingPublish) -> None:
+        """Account for a settled publish."""
+        self._progress_at = self._loop.time()
+        if message.is_postponed:
+            self._postponed -= message.size
+        else:
+            self._held -= message.size
+        message.connection.held_bytes -= message.size
+        if self._paused:
+            self._resume_paused()
+
+    @property
+    def _is_stalled(self) -> bool:
+        return self._loop.time() - self._progress_at > _STALL
+
+    def _pause(self, connection: Connection) -> None:
+        if connection not in self._paused:
+            connection.pause_reading()
+            self._paused.add(connection)
+            self._loop.call_later(_RECHECK, self._resume_if_stalled, connection)
+
+    def _resume_paused(self) -> None:
+        if self._held < self._max_total // 2:
+            for connection in [one for one in self._paused if one.held_bytes <= self._max_client // 2]:
+                self._resume(connection)
+
+    def _resume_if_stalled(self, connection: Connection) -> None:
+        if connection not in self._paused:
+            return
+        has_room = connection.held_bytes < 2 * self._max_client and self._held < 2 * self._max_total
+        if self._is_stalled and has_room:
+            self._resume(connection)
+        else:
+            self._loop.call_later(_RECHECK, self._resume_if_stalled, connection)
+
+    def _resume(self, connection: Connection) -> None:
+        self._paused.discard(connection)
+        connection.resume_reading()
