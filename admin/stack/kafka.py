@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from admin.errors import PartError
-from admin.stack.class_archives import use_archive
+from admin.stack.class_sharing import use_archive
 from admin.stack.jars import broker_jars
 from admin.stack.java import find_java
 from admin.stack.ports import LOOPBACK, free_ports

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from admin.errors import AdminError
-from admin.stack.class_archives import use_archive
+from admin.stack.class_sharing import use_archive
 from admin.stack.jars import connector_jars
 from admin.stack.java import find_java
 from admin.stack.process import SAFE_IMPORTS
