@@ -87,7 +87,7 @@ class TopicAudit:
     def _expected(self, state: TopicState) -> KafkaTopic:
         """What a topic that was created at run time must be like."""
         try:
-            for topic in self.names.of_node(state.name.rpartition(".")[2]):
+            for topic in self.names.of_edge(state.name.rpartition(".")[2]):
                 if topic.name == state.name:
                     return topic
         except ContractError:

@@ -19,6 +19,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
+from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import READER_GROUP, new_consumer, new_transactional_producer
 from kafkaio.connection import KafkaConnection
 
@@ -39,6 +40,29 @@ def required_acls(principal: str, prefix: str) -> list[AclBinding]:
         )
         for kind, name, operations in needed
         for operation in operations
+    ]
+
+
+def edge_acls(
+    principal: str, topics: KafkaTopics, node: str, applications: Collection[str] = ()
+) -> list[AclBinding]:
+    """What one edge needs; raises `ContractError` if the node id is invalid.
+
+    The names are literal: a prefix for `site1` would also match the topics of `site10`.
+    """
+    uplink = topics.uplink(node)
+    read = [topic.name for topic in topics.of_edge(node) if topic.name != uplink]
+    read += map(topics.application, dict.fromkeys(applications))
+    needed = [
+        (ResourceType.TOPIC, uplink, "WRITE"),
+        *((ResourceType.TOPIC, name, "READ") for name in read),
+        (ResourceType.GROUP, READER_GROUP, "DESCRIBE"),  # librdkafka looks up the group's coordinator
+    ]
+    return [
+        AclBinding(
+            kind, name, ResourcePatternType.LITERAL, principal, "*", operation, AclPermissionType.ALLOW
+        )
+        for kind, name, operation in needed
     ]
 
 

@@ -25,7 +25,7 @@ def add_config_option(app: typer.Typer, *, except_for: Collection[str] = ()) -> 
             add_config_option(group.typer_instance)
 
 
-def table_flags(context: typer.Context) -> dict[str, set[str]]:
+def table_flags(context: typer.Context, names: Collection[str] = COMMAND_TABLES) -> dict[str, set[str]]:
     """The valid keys of each table that belongs to a command: its flags that are not shared settings."""
     commands = getattr(context.find_root().command, "commands", {})
     tables = {
@@ -37,7 +37,7 @@ def table_flags(context: typer.Context) -> dict[str, set[str]]:
         }
         - {*startup.SHARED_FLAGS, "config"}
         for name in COMMAND_TABLES
-        if name in commands
+        if name in names and name in commands
     }
     # The shared `kafka` never makes `up` start a second router on a cluster; its own does.
     tables.get("up", set()).add("kafka")
@@ -48,7 +48,7 @@ def _apply(context: typer.Context, file: Path | None) -> None:
     """Runs before the other flags are read."""
     top = context.parent if context.parent and context.parent.parent else context
     table = top.info_name or ""
-    tables = {name: flags for name, flags in table_flags(context).items() if name == table}
+    tables = table_flags(context, [table])
     unknown = startup.load_configuration(file, tables)
     log_format = startup.configured_text("SLUICEMQ_LOG_FORMAT")
     startup.warn_unknown(unknown, log_format)
@@ -75,6 +75,9 @@ _ConfigFile = Annotated[
 
 
 def _with_config(command: Callable[..., Any]) -> Callable[..., Any]:
+    if "config" in inspect.signature(command).parameters:
+        return command  # its group was loaded before
+
     @functools.wraps(command)
     def configured(**options: Any) -> Any:
         del options["config"]

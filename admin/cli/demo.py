@@ -44,12 +44,11 @@ def demo(
 ) -> None:
     """Replay real weather through a whole stack, and check every delivery.
 
-    It starts Kafka, the router, a store, its sink and three gateways in a temporary folder. Two devices publish the
-    hourly temperatures of Seattle and San Francisco at QoS 2 on the first gateway; nine subscribers (an exact filter,
-    `+` and `#`, each at QoS 0, 1 and 2) are on the second. Two more have sessions that outlive their connections: a
-    DEVICE begins on the third, goes offline, comes back on the second, and on the third again, which is then killed; an
-    APPLICATION is stopped and resumes on the first. Exit status 1 when anything was
-    lost, late, doubled or altered.
+    It starts Kafka, the router, a store, its sink, two gateways and an edge in a temporary folder. Two devices on the
+    edge publish the hourly temperatures of Seattle and San Francisco at QoS 2. Nine subscribers (an exact filter, `+`
+    and `#`, each at QoS 0, 1 and 2) are on the first gateway. Two more have persistent sessions: a DEVICE goes offline,
+    moves between the gateways and loses one to `kill -9`; an APPLICATION is stopped and resumes on the edge.
+    Exit status 1 if a message was lost, late, duplicated or altered.
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, with topics of its own that it deletes at the end.
     """
@@ -62,7 +61,8 @@ def demo(
     with temporary_topics(connection, prefix, tell) if connection else nullcontext():
         options = StackOptions(
             Path(tempfile.mkdtemp(prefix="sluicemq-demo-")),
-            gateways=3,
+            gateways=2,
+            edges=1,
             gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": _APPLICATION},
             kafka=connection,
             topic_prefix=prefix if connection else DEFAULT_PREFIX,
@@ -96,10 +96,10 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     from admin.demo.report import closing_line, closing_table, shown_progress
     from admin.demo.traveller import Stage
 
-    gw1, gw2, gw3 = stack.mqtt
+    gw1, gw2, edge = stack.mqtt
     out.print(
         f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} a second:"
-        f" devices on {gw1.node}, subscribers on {gw2.node}, a traveller and an application on {gw3.node}"
+        f" devices on {edge.node}, subscribers on {gw1.node}, a traveller and an application on {gw2.node}"
     )
 
     def after(tenths: int) -> int:
@@ -108,32 +108,32 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     def tell_story(told: str) -> None:
         out.print(told, style="bold")
 
-    kill = f"{gw3.node} is killed; the traveller goes to {gw2.node}"
+    kill = f"{gw2.node} is killed; the traveller goes to {gw1.node}"
     journeys = [
         Journey(
             _DEVICE,
-            gw3,
+            gw2,
             [
                 Stage(after(2), None, "The traveller goes offline"),
-                Stage(after(4), gw2, f"The traveller comes back on {gw2.node}"),
-                Stage(after(5), gw3, f"The traveller moves to {gw3.node}"),
-                Stage(after(6), gw2, kill, lambda: stack.kill(gw3.node)),
+                Stage(after(4), gw1, f"The traveller comes back on {gw1.node}"),
+                Stage(after(5), gw2, f"The traveller moves to {gw2.node}"),
+                Stage(after(6), gw1, kill, lambda: stack.kill(gw2.node)),
             ],
             tell_story,
         ),
         Journey(
             _APPLICATION,
-            gw3,
+            gw2,
             [
                 Stage(after(3), None, "The application is stopped"),
-                Stage(after(8), gw1, f"The application resumes on {gw1.node}"),
+                Stage(after(8), edge, f"The application resumes on {edge.node}"),
             ],
             tell_story,
         ),
     ]
     total = deliveries_of(readings, travellers=len(journeys))
     with shown_progress(out, len(readings), total) as progress:
-        outcome = asyncio.run(replay(readings, rate, gw1, gw2, progress, journeys))
+        outcome = asyncio.run(replay(readings, rate, edge, gw1, progress, journeys))
     out.print(closing_table(outcome))
     out.print(closing_line(outcome), style="green" if outcome.holds else "bold red")
     return outcome.holds

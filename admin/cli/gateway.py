@@ -2,28 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+import logging
+from typing import Annotated, Literal
 
 import typer
 
 from admin.cli.addresses import parse_address
-from admin.cli.kafka_options import (
-    KafkaConfig,
-    KafkaServers,
-    load_connection,
-    topic_overrides,
-)
+from admin.cli.kafka_options import KafkaConfig, KafkaServers
+from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
 
+log = logging.getLogger(__name__)
+
 
 def gateway(
-    node: Annotated[
-        str,
-        typer.Option(
-            envvar="TB_SERVICE_ID", help="This gateway's id: stable over restarts, unlike any other's."
-        ),
-    ],
+    node: NodeId,
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     listen: Annotated[
@@ -59,14 +53,21 @@ def gateway(
     listen_metrics: ListenMetrics = None,
     log_format: LogFormatName = "text",
     log_level: LogLevelName = "warning",
+    role: Annotated[
+        Literal["combined", "edge"],
+        typer.Option(
+            envvar="SLUICEMQ_ROLE",
+            help="`combined` includes a coordinator. An `edge` only terminates MQTT and may be far from Kafka;"
+            " it needs a coordinator or a combined gateway in the cluster.",
+        ),
+    ] = "combined",
 ) -> None:
     """Run one gateway until SIGTERM or Ctrl-C.
 
     It accepts MQTT 3.1, 3.1.1 and 5.0 clients and prints `LISTENING {json}` when it does. Its other settings come from
     the environment and `--config`; `sluicemq config show` lists them.
     """
-    # Here, not at the top: help and the other sub-commands must not wait for the data path's libraries.
-
+    # Imported late, so that --help does not wait for the data path's libraries.
     from admin.node.server import run
     from edge.gateway.errors import GatewayError
     from edge.gateway.settings.config import GatewayConfig
@@ -75,14 +76,8 @@ def gateway(
     from stores import StoreError
     from telemetry.logs import configure_logs
 
-    connection = load_connection(kafka, kafka_config)
-    topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
-    # What is not given here, the configuration takes from the environment and the file.
-    given: dict[str, Any] = {
-        "node": node,
-        "kafka": connection.bootstrap,
-        "kafka_config": connection.config_file,
-    }
+    telemetry = read_telemetry(listen_metrics, log_format, log_level)
+    given = node_flags(node, kafka, kafka_config, topic_prefix, telemetry) | {"role": role}
     if listen is not None:
         given["host"], given["port"] = parse_address(listen)
         given["tcp_enabled"] = True
@@ -90,12 +85,10 @@ def gateway(
         if address is not None:
             given[f"{kind}_host"], given[f"{kind}_port"] = parse_address(address)
             given[f"{kind}_enabled"] = True
-    if topic_prefix is not None:
-        given["topic_prefix"] = topic_prefix
-    telemetry = read_telemetry(listen_metrics, log_format, log_level)
-    given["metrics_listen"] = telemetry.listen
     config = GatewayConfig.load(**given)
     configure_logs(telemetry.log_format, telemetry.log_level, part="gateway", node=config.node)
+    if ignored := config.ignored_settings:
+        log.warning("An edge ignores these settings; set them on the coordinators: %s", ", ".join(ignored))
     try:
         run(config)
     except (GatewayError, KafkaIOError, StoreError, IdentityError) as error:

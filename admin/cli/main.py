@@ -8,26 +8,7 @@ from typing import Annotated
 
 import typer
 
-from admin.cli import (
-    acl,
-    administration,
-    blocked,
-    config,
-    credentials,
-    demo,
-    gateway,
-    messages,
-    notebooks,
-    share,
-    status,
-    submit,
-    topics,
-    trace,
-    unauthorized,
-    up,
-    users,
-)
-from admin.cli.config_option import add_config_option
+from admin.cli.commands import Commands
 from admin.cli.console import out, tell
 from admin.errors import AdminError, UsageError
 from configuration.errors import ConfigurationError
@@ -35,6 +16,7 @@ from kafkaio.errors import KafkaConfigError, KafkaIOError
 
 app = typer.Typer(
     name="sluicemq",
+    cls=Commands,
     help="SluiceMQ, a distributed MQTT broker whose router is a Spark Structured Streaming job over Kafka.",
     no_args_is_help=True,
     add_completion=False,
@@ -42,24 +24,6 @@ app = typer.Typer(
     # A traceback is for developers; what a user can change comes as AdminError, in one sentence.
     pretty_exceptions_enable=False,
 )
-app.command("up")(up.up)
-app.command("notebooks")(notebooks.notebooks)
-app.command("demo")(demo.demo)
-app.command("gateway")(gateway.gateway)
-app.command("submit", context_settings=submit.CONTEXT_SETTINGS, add_help_option=False)(submit.submit)
-app.command("admin")(administration.administration)
-app.command("status")(status.status)
-app.command("messages")(messages.messages)
-app.command("trace")(trace.trace)
-app.add_typer(topics.app, name="topics")
-app.add_typer(share.app, name="share")
-app.add_typer(credentials.app, name="credentials")
-app.add_typer(acl.app, name="acl")
-app.add_typer(blocked.app, name="blocked")
-app.add_typer(unauthorized.app, name="unauthorized")
-app.add_typer(users.app, name="users")
-app.add_typer(config.app, name="config")
-add_config_option(app, except_for=("submit", "config"))  # These two read the option themselves.
 
 
 def _show_version(wanted: bool) -> None:

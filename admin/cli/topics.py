@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 from rich.table import Column, Table
@@ -18,6 +18,7 @@ from admin.cli.kafka_options import (
     topic_overrides,
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
+from admin.cli.topic_acls import acls
 from admin.errors import AdminError, UsageError
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic_administration
@@ -37,7 +38,11 @@ app = typer.Typer(
 )
 
 Nodes = Annotated[
-    list[str] | None, typer.Option("--node", help="A gateway whose own topics to include; repeatable.")
+    list[str] | None, typer.Option("--node", help="A node whose own topics to include; repeatable.")
+]
+Role = Annotated[
+    Literal["combined", "edge", "coordinator"],
+    typer.Option(help="The role of each `--node`. An edge also has an uplink and an event topic."),
 ]
 Partitions = Annotated[
     int | None,
@@ -48,7 +53,9 @@ Partitions = Annotated[
     ),
 ]
 SubscriptionPartitions = Annotated[int, typer.Option(min=1, help="Of the topic of subscriptions.")]
-SessionPartitions = Annotated[int, typer.Option(min=1, help="Of the two topics of sessions.")]
+SessionPartitions = Annotated[
+    int, typer.Option(min=1, help="Of the session topics, the inbox and the edge leases.")
+]
 PersistedPartitions = Annotated[
     int, typer.Option(min=1, help="Of the topic of messages for persistent sessions.")
 ]
@@ -92,6 +99,7 @@ def create(
     topic_config: TopicConfig = None,
     ordering_rule: OrderingRule = None,
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
+    role: Role = "combined",
 ) -> None:
     """Create the topics that are missing, and leave the others unchanged.
 
@@ -99,7 +107,7 @@ def create(
     and in other topics under the prefix, are only warnings.
     """
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
-    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node)
+    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
@@ -131,10 +139,11 @@ def check(
     topic_config: TopicConfig = None,
     ordering_rule: OrderingRule = None,
     max_packet_size: MaxPacketSize = MAX_PACKET_BYTES,
+    role: Role = "combined",
 ) -> None:
     """Check partitions, replication and settings of all topics under the prefix; exit status 1 if any differ."""
     names, overrides = topic_names(topic_prefix), topic_overrides(topic_config)
-    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node)
+    rules, node_topics = ordering_rules(ordering_rule), _node_topics(names, node, role)
     counts = subscription_partitions, session_partitions, persisted_partitions, share_partitions
     with topic_administration(checked_connection(kafka, kafka_config), overrides) as administration:
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
@@ -202,6 +211,9 @@ def describe(
         out.print(rules)
 
 
+app.command()(acls)
+
+
 def _publish_partitions(administration: TopicAdministration, names: KafkaTopics) -> int:
     existing = administration.existing([names.publishes])
     return existing[0].partitions if existing else DEFAULT_PARTITIONS
@@ -223,9 +235,12 @@ def _rules_line(
     return f"Ordering rules: {found}"
 
 
-def _node_topics(names: KafkaTopics, nodes: list[str] | None) -> list[KafkaTopic]:
+def _node_topics(names: KafkaTopics, nodes: list[str] | None, role: str) -> list[KafkaTopic]:
+    if role != "combined" and not nodes:
+        raise UsageError(f"--role {role} applies to no node: add --node.")
+    topics_of = names.of_edge if role == "edge" else names.of_node
     try:
-        return [topic for node in dict.fromkeys(nodes or []) for topic in names.of_node(node)]
+        return [topic for node in dict.fromkeys(nodes or []) for topic in topics_of(node)]
     except ContractError as error:
         raise UsageError(f"{error}.") from error
 

@@ -25,6 +25,7 @@ from admin.cli.kafka_options import (
     topic_overrides,
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
+from admin.errors import UsageError
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
@@ -44,7 +45,9 @@ class StopRequested(BaseException):
 
 
 def up(
-    gateways: Annotated[int, typer.Option(min=1, max=64, help="How many gateways.")] = 2,
+    gateways: Annotated[
+        int, typer.Option(min=0, max=64, help="Combined gateways: edge and coordinator in one.")
+    ] = 2,
     port: Annotated[
         int,
         typer.Option(
@@ -138,6 +141,10 @@ def up(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     topic_config: TopicConfig = None,
     ordering_rule: OrderingRule = None,
+    edges: Annotated[
+        int, typer.Option(min=0, max=64, help="Additional gateways in the edge role, listed last in `mqtt`.")
+    ] = 0,
+    coordinators: Annotated[int, typer.Option(min=0, max=64, help="Additional coordinators.")] = 0,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -147,6 +154,8 @@ def up(
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
+    if not (gateways or edges):
+        raise UsageError("No node would accept MQTT clients: give at least 1 for --gateways or --edges.")
     if ws_port is None:
         ws_port = WEBSOCKET_PORT if port else 0
     if admin_port is None:
@@ -179,6 +188,8 @@ def up(
         topic_overrides=topic_overrides(topic_config),
         default_partitions=1,
         ordering_rules=ordering_rules(ordering_rule),
+        edges=edges,
+        coordinators=coordinators,
     )
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)

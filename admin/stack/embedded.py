@@ -20,7 +20,7 @@ from admin.kafka_errors import admin_errors
 from admin.stack import administration, gateway, kafka, router, sink, spark_cluster, valkey
 from admin.stack.administration import Administration, administration_at
 from admin.stack.data_folder import DataFolder, locked_data_folder
-from admin.stack.gateway import MqttAddress, gateway_addresses, gateway_part
+from admin.stack.gateway import MqttAddress, coordinator_part, gateway_addresses, gateway_part, node_ids
 from admin.stack.jars import ensure_jars
 from admin.stack.java import find_java
 from admin.stack.kafka import HEAP_MIB, KafkaBroker
@@ -107,11 +107,15 @@ class StackOptions:
     default_partitions: int = DEFAULT_PARTITIONS
     ordering_rules: OrderingRules | None = None
     """None: what the folder or cluster has, else the Sparkplug B rule."""
+    edges: int = 0
+    """Gateways in the edge role. They follow the combined ones in `Stack.mqtt`, and so do their ports."""
+    coordinators: int = 0
+    """Coordinators besides those inside the combined gateways."""
 
 
 @dataclass(frozen=True)
 class Stack:
-    """A running stack. Its parts are named `kafka`, `valkey`, `router`, `sink`, `gw1`, `gw2` and so on.
+    """A running stack. Its parts are `kafka`, `valkey`, `router`, `sink`, `gw1`, `edge1`, `coordinator1` and so on.
 
     With a Spark cluster also `spark-master`, `spark-worker1` and so on.
     """
@@ -180,6 +184,8 @@ class Stack:
 def _ready_mark(part: str) -> str:
     if part.startswith("spark-worker"):
         return spark_cluster.WORKER_STARTED
+    if part.startswith("coordinator"):
+        return gateway.COORDINATING
     return _READY_MARKS.get(part, _READY_MARK_OF_GATEWAY)
 
 
@@ -199,8 +205,12 @@ def embedded_stack(
         UsageError: The data folder or the store cannot be used, or a port is in use.
         AdminError: A stack already runs on the folder; Java or the jars are missing; a part did not start.
     """
+    if options.edges and not (options.gateways or options.coordinators):
+        raise UsageError("Edges need a coordinator: give at least 1 for --gateways or --coordinators.")
     with locked_data_folder(options.data) as data:
-        mqtt = gateway_addresses(options.gateways, options.host, options.port, options.websocket_port)
+        mqtt = gateway_addresses(
+            options.gateways, options.host, options.port, options.websocket_port, options.edges
+        )
         find_java()
         ensure_jars()
         broker, stack_kafka = _kafka(options, data)
@@ -214,9 +224,11 @@ def embedded_stack(
             database = {"SLUICEMQ_DATABASE": url}
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
         jobs = ["router", *(["sink"] if sinks else []), *(["admin"] if administered else [])]
-        metrics = MetricsPorts([*(address.node for address in mqtt), *jobs])
+        metrics = MetricsPorts(
+            [*(address.node for address in mqtt), *node_ids("coordinator", options.coordinators), *jobs]
+        )
         if broker is None:
-            partitions = stack_kafka.prepare_topics([one.node for one in mqtt], options.partitions, on_event)
+            partitions = _prepare_topics(stack_kafka, options, options.partitions, on_event)
         else:  # The router needs the count for its task slots, and starts before the broker can answer.
             stored = broker.stored_partitions(stack_kafka.topics.publishes)
             partitions = options.partitions or stored or options.default_partitions
@@ -279,6 +291,13 @@ def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None,
         require_free(LOOPBACK, port)
     broker = KafkaBroker(data.kafka, port, controller_port, options.kafka_heap)
     return broker, reached_by(KafkaConnection(broker.bootstrap))
+
+
+def _prepare_topics(
+    cluster: StackKafka, options: StackOptions, partitions: int | None, on_event: Callable[[str], None]
+) -> int:
+    nodes = node_ids("gw", options.gateways) + node_ids("coordinator", options.coordinators)
+    return cluster.prepare_topics(nodes, partitions, on_event, node_ids("edge", options.edges))
 
 
 def _max_packet_size(options: StackOptions) -> int:
@@ -355,20 +374,32 @@ class _Launcher:
         self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster))
         if broker:
             supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
-            self.kafka.prepare_topics([address.node for address in mqtt], self.partitions, self.on_event)
+            _prepare_topics(self.kafka, options, self.partitions, self.on_event)
         report(f"Kafka is up on {bootstrap}")
         if store is not None and options.store is None:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
-        for address in mqtt:
-            self.start(gateway_part(address, bootstrap, store, options.gateway_settings))
-        for address in mqtt:
-            supervisor.wait_for(address.node, gateway.LISTENING, gateway.SECONDS_TO_START)
-            report(
-                f"Gateway {address.node} listens on {address.host}:{address.port}, WebSocket {address.websocket_port};"
-                f" metrics {self.metrics.urls[address.node]}"
-            )
+        self._start_nodes(mqtt, store, report)
         supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
         report("The router's query runs")
         for address in mqtt:
             supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
         report("Messages go round")
+
+    def _start_nodes(self, mqtt: list[MqttAddress], store: str | None, report: Callable[[str], None]) -> None:
+        """Edges start last, so that they stop while a coordinator still serves them."""
+        options, bootstrap = self.options, self.kafka.connection.bootstrap
+        coordinators = node_ids("coordinator", options.coordinators)
+        for node in coordinators:
+            self.start(coordinator_part(node, bootstrap, store, options.gateway_settings))
+        for index, address in enumerate(mqtt):
+            role = "combined" if index < options.gateways else "edge"
+            self.start(gateway_part(address, bootstrap, store, options.gateway_settings, role))
+        for node in coordinators:
+            self.supervisor.wait_for(node, gateway.COORDINATING, gateway.SECONDS_TO_START)
+            report(f"Coordinator {node} is running; metrics {self.metrics.urls[node]}")
+        for address in mqtt:
+            self.supervisor.wait_for(address.node, gateway.LISTENING, gateway.SECONDS_TO_START)
+            report(
+                f"Gateway {address.node} listens on {address.host}:{address.port}, WebSocket {address.websocket_port};"
+                f" metrics {self.metrics.urls[address.node]}"
+            )

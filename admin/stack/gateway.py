@@ -1,4 +1,4 @@
-"""A gateway as a part of the stack: `sluicemq gateway` in a process of its own."""
+"""Gateways, edges and coordinators as processes of the stack."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ LISTENING = "LISTENING"
 """The mark of a gateway that accepts clients, followed by JSON."""
 ROUTED = "ROUTED"
 """The mark of a gateway whose probes came back through the router from every partition, followed by JSON."""
+COORDINATING = "COORDINATING"
+"""The mark of a coordinator that has started, followed by JSON."""
 SECONDS_TO_START = 180.0
 """A gateway is up in a second; its first probes wait for the router."""
 
@@ -31,7 +33,11 @@ class MqttAddress:
 
 
 def gateway_part(
-    address: MqttAddress, kafka: str, store: str | None = None, settings: Mapping[str, str] | None = None
+    address: MqttAddress,
+    kafka: str,
+    store: str | None = None,
+    settings: Mapping[str, str] | None = None,
+    role: str = "combined",
 ) -> Part:
     """Describe a gateway.
 
@@ -40,29 +46,48 @@ def gateway_part(
         kafka: Bootstrap servers.
         store: The store's URL; with one it has sessions that outlive their connections.
         settings: Further settings, by the names of environment variables that docs/configuration.md lists.
+        role: `combined` or `edge`. An edge is not given the store.
     """
     command = [sys.executable, "-m", "admin", "gateway", "--node", address.node, "--kafka", kafka]
-    command += ["--listen", f"{address.host}:{address.port}"]
+    command += ["--role", role, "--listen", f"{address.host}:{address.port}"]
     if address.websocket_port is not None:
         command += ["--listen-ws", f"{address.host}:{address.websocket_port}"]
-    environment = {"PYTHONUNBUFFERED": "1", **(settings or {})}
-    if store is not None:  # not on the command line, which everybody on the machine can read
-        environment["SLUICEMQ_PERSISTENCE_STORE"] = store
+    environment = _environment(None if role == "edge" else store, settings)
     return Part(address.node, command, marks=(LISTENING, ROUTED), environment=environment)
 
 
-def gateway_addresses(count: int, host: str, port: int, websocket_port: int) -> list[MqttAddress]:
-    """Return where so many gateways are to accept clients, after a look whether they could.
+def coordinator_part(
+    node: str, kafka: str, store: str | None = None, settings: Mapping[str, str] | None = None
+) -> Part:
+    """Describe a coordinator; the arguments are as for `gateway_part`."""
+    command = [sys.executable, "-m", "admin", "coordinator", "--node", node, "--kafka", kafka]
+    return Part(node, command, marks=(COORDINATING,), environment=_environment(store, settings))
+
+
+def _environment(store: str | None, settings: Mapping[str, str] | None) -> dict[str, str]:
+    environment = {"PYTHONUNBUFFERED": "1", **(settings or {})}
+    if store is not None:  # not on the command line, which everybody on the machine can read
+        environment["SLUICEMQ_PERSISTENCE_STORE"] = store
+    return environment
+
+
+def gateway_addresses(
+    count: int, host: str, port: int, websocket_port: int, edges: int = 0
+) -> list[MqttAddress]:
+    """Free addresses for `gw1`, `gw2`, …, followed by `edge1`, `edge2`, ….
 
     Args:
-        count: How many gateways.
+        count: The number of combined gateways.
         host: The address of all.
         port: Of the first gateway, the others follow it; 0 takes free ones.
         websocket_port: The same for MQTT over WebSocket.
+        edges: The number of edges.
 
     Raises:
         UsageError: A port is in use, or those for TCP and for WebSocket overlap.
     """
+    nodes = node_ids("gw", count) + node_ids("edge", edges)
+    count = len(nodes)
     wanted = [first + index for first in (port, websocket_port) if first for index in range(count)]
     if len(set(wanted)) < len(wanted):
         raise UsageError(
@@ -75,6 +100,9 @@ def gateway_addresses(count: int, host: str, port: int, websocket_port: int) -> 
     ports = [
         [first + index if first else next(free) for index in range(count)] for first in (port, websocket_port)
     ]
-    return [
-        MqttAddress(f"gw{number}", host, *pair) for number, pair in enumerate(zip(*ports, strict=True), 1)
-    ]
+    return [MqttAddress(node, host, *pair) for node, *pair in zip(nodes, *ports, strict=True)]
+
+
+def node_ids(kind: str, count: int) -> list[str]:
+    """The ids of a stack's nodes of one kind, numbered from 1."""
+    return [f"{kind}{number}" for number in range(1, count + 1)]

@@ -70,14 +70,19 @@ class StackKafka:
         bind_data_folder(data, cluster_id, self.topics.prefix)
 
     def prepare_topics(
-        self, nodes: Iterable[str], partitions: int | None, on_event: Callable[[str], None]
+        self,
+        nodes: Iterable[str],
+        partitions: int | None,
+        on_event: Callable[[str], None],
+        edges: Iterable[str] = (),
     ) -> int:
         """Create the missing topics; return the number of partitions of `tbmq.msg.all`.
 
         Args:
-            nodes: The gateways. Their topics must exist before the router first writes.
+            nodes: The combined gateways and coordinators. Their topics must exist before the router first writes.
             partitions: What `tbmq.msg.all` must have; None accepts what it has.
             on_event: Receives warnings.
+            edges: The edges.
 
         Raises:
             AdminError: The topics cannot be created or used.
@@ -93,6 +98,7 @@ class StackKafka:
                 )
             wanted = shared_topics(self.topics, found, count)
             wanted += [topic for node in nodes for topic in self.topics.of_node(node)]
+            wanted += [topic for node in edges for topic in self.topics.of_edge(node)]
             establish_rules(administration, self.topics, self.ordering_rules)
             administration.create(wanted, packet_bytes=self.max_packet_size)
             audit = TopicAudit(self.topics, found, self.overrides, max_packet_size=self.max_packet_size)

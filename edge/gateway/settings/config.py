@@ -18,6 +18,20 @@ from edge.gateway.settings.topics import TopicSettings
 from edge.mqtt.limits import ServerLimits
 from kafkaio import KafkaConnection
 
+_COORDINATOR_ONLY = (
+    "persistence_store",
+    "session_timeout",
+    "probe_interval",
+    "skip_lost_offsets",
+    "application_topic_properties",
+    "app_removal_delay",
+    "share_strategy",
+    "share_strategies",
+    "sessions_limit",
+    "applications_limit",
+    "delayed_max",
+)
+
 
 class GatewayConfig(
     NodeSettings, EdgeSection, AuthSection, ListenerSettings, MqttSettings, TopicSettings, LimitSettings
@@ -34,6 +48,16 @@ class GatewayConfig(
                 f"{expression!r} is no regular expression ({error}): write one, such as app-.*"
             ) from None
         return expression or None
+
+    @property
+    def ignored_settings(self) -> list[str]:
+        """The changed settings that have no effect in this role, as the user wrote them."""
+        settings, names = self.settings(), _COORDINATOR_ONLY if self.role == "edge" else ()
+        return [
+            settings[name].written_as()
+            for name in names
+            if getattr(self, name) not in (settings[name].field.default, "")
+        ]
 
     @property
     def asks_who(self) -> bool:

@@ -1,0 +1,63 @@
+"""The table of subcommands. Each is imported when it is used: all together would add 20 MiB to an edge."""
+
+from __future__ import annotations
+
+from collections import UserDict
+from importlib import import_module
+from typing import Any
+
+import typer
+from typer.core import TyperGroup
+
+from admin.cli.config_option import add_config_option
+
+_COMMANDS = {
+    "up": "up:up",
+    "notebooks": "notebooks:notebooks",
+    "demo": "demo:demo",
+    "gateway": "gateway:gateway",
+    "coordinator": "coordinator:coordinator",
+    "submit": "submit:submit",
+    "admin": "administration:administration",
+    "status": "status:status",
+    "messages": "messages:messages",
+    "trace": "trace:trace",
+    "topics": "topics:app",
+    "share": "share:app",
+    "credentials": "credentials:app",
+    "acl": "acl:app",
+    "blocked": "blocked:app",
+    "unauthorized": "unauthorized:app",
+    "users": "users:app",
+    "config": "config:app",
+}
+"""By name, a module of this package and its function or Typer app."""
+
+
+class Commands(TyperGroup):
+    """The top-level command group."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.commands = _LazyCommands(dict.fromkeys(_COMMANDS))
+
+
+class _LazyCommands(UserDict[str, Any]):
+    def __getitem__(self, name: str) -> Any:
+        if self.data[name] is None:
+            self.data[name] = _load(name)
+        return self.data[name]
+
+
+def _load(name: str) -> Any:
+    module_name, _, attribute = _COMMANDS[name].partition(":")
+    module = import_module(f"admin.cli.{module_name}")
+    command, parent = getattr(module, attribute), typer.Typer(rich_markup_mode="markdown")
+    if isinstance(command, typer.Typer):
+        parent.add_typer(command, name=name)
+    elif name == "submit":  # passes unknown options on
+        parent.command(name, context_settings=module.CONTEXT_SETTINGS, add_help_option=False)(command)
+    else:
+        parent.command(name)(command)
+    add_config_option(parent, except_for=("submit", "config"))  # These two read the option themselves.
+    return typer.main.get_group(parent).commands[name]

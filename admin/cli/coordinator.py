@@ -1,0 +1,44 @@
+"""`sluicemq coordinator`: the cluster's services, without MQTT listeners."""
+
+from __future__ import annotations
+
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix
+from admin.cli.node_options import NodeId, node_flags
+from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
+from admin.errors import AdminError, UsageError
+from contracts.kafka_topics import DEFAULT_PREFIX
+from kafkaio.errors import KafkaIOError
+from telemetry.logs import configure_logs
+
+
+def coordinator(
+    node: NodeId,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    listen_metrics: ListenMetrics = None,
+    log_format: LogFormatName = "text",
+    log_level: LogLevelName = "warning",
+) -> None:
+    """Run one coordinator until SIGTERM or Ctrl-C.
+
+    It owns sessions, dispatches shared subscriptions and serves edges, but accepts no MQTT clients. Run it near Kafka
+    and the store. It prints `COORDINATING {json}` when it has started. Its other settings come from the environment and
+    the `[gateway]` table of `--config`.
+    """
+    # Imported late, so that --help does not wait for the data path's libraries.
+    from admin.node.server import run
+    from coordinator.config import CoordinatorConfig
+    from stores import StoreError
+
+    telemetry = read_telemetry(listen_metrics, log_format, log_level)
+    config = CoordinatorConfig.load(**node_flags(node, kafka, kafka_config, topic_prefix, telemetry))
+    configure_logs(telemetry.log_format, telemetry.log_level, part="coordinator", node=config.node)
+    try:
+        run(config)
+    except (KafkaIOError, StoreError) as error:
+        raise AdminError(f"The coordinator cannot run: {error}") from error
+    except OSError as error:
+        raise UsageError(
+            f"Cannot listen on {listen_metrics} ({error.strerror}): give another address."
+        ) from error

@@ -1,0 +1,64 @@
+"""`sluicemq topics acls`: the least Kafka ACLs of an edge."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from itertools import groupby
+from typing import Annotated
+
+import typer
+
+from admin.cli.kafka_options import TopicPrefix, topic_names
+from admin.errors import UsageError
+from contracts.errors import ContractError
+from contracts.kafka_topics import DEFAULT_PREFIX
+from kafkaio.acls import edge_acls
+
+
+def acls(
+    node: Annotated[str, typer.Option(help="The edge's node id.")],
+    principal: Annotated[
+        str | None, typer.Option(help="The edge's Kafka principal.", show_default="User:NODE")
+    ] = None,
+    application: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="ID", help="Client id of an APPLICATION that connects to this edge; repeatable."
+        ),
+    ] = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON, one object per ACL.")] = False,
+) -> None:
+    """Print the least Kafka ACLs that an edge needs. It connects to nothing.
+
+    Each line has the arguments of one call of Kafka's `kafka-acls.sh`. To apply them, pipe them into
+    `xargs -L1 kafka-acls.sh --bootstrap-server HOST:PORT --command-config FILE`.
+    """
+    principal = f"User:{node}" if principal is None else principal
+    if "" in (application or ()):
+        raise UsageError("--application is empty: give a client id.")
+    try:
+        bindings = edge_acls(principal, topic_names(topic_prefix), node, application or ())
+    except ContractError as error:
+        raise UsageError(f"{error}.") from error
+    if not (re.fullmatch(r"\w+:.+", principal) and principal.isprintable()):
+        raise UsageError(f"Invalid principal {principal!r}: write TYPE:NAME, such as User:{node}.")
+    rows = [
+        {
+            "principal": principal,
+            "operation": one.operation.name.title(),
+            "resource_type": one.restype.name.lower(),
+            "name": one.name,
+        }
+        for one in bindings
+    ]
+    if as_json:
+        typer.echo(json.dumps(rows))
+        return
+    for operation, group in groupby(rows, lambda row: row["operation"]):
+        resources = [word for row in group for word in (f"--{row['resource_type']}", row["name"])]
+        typer.echo(
+            shlex.join(["--add", "--allow-principal", principal, "--operation", operation, *resources])
+        )
