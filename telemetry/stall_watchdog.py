@@ -5,13 +5,14 @@ have since connected elsewhere. The owners' disconnect requests arrive too late 
 client calls `check` first.
 
 A busy event loop is not a freeze: other threads keep the gateway in the owners' group, so it keeps its sessions.
-Therefore a thread measures freezes, and the loop's delay is only reported.
+Therefore a thread measures freezes. A remote edge is fenced instead.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable
@@ -21,34 +22,34 @@ log = logging.getLogger(__name__)
 _BEAT = 0.5  # seconds
 
 
-class StallWatchdog:
-    """Watches the process from a thread, and the event loop from a timer."""
+def freeze_limit(session_timeout: float) -> float:
+    """The longest freeze that a group member survives; it sends two heartbeats a second."""
+    return max(session_timeout - 0.5, 2.0)
 
-    def __init__(
-        self, limit: float, on_frozen: Callable[[], None], clock: Callable[[], float] = time.monotonic
-    ) -> None:
+
+class StallWatchdog:
+    """Watches the process from a thread; a timer calls `check` while no client does."""
+
+    def __init__(self, limit: float | None, clock: Callable[[], float] = time.monotonic) -> None:
         """Start watching.
 
         Args:
-            limit: The longest harmless freeze in seconds; less than other gateways wait before they declare a loss.
-            on_frozen: Called in the event loop by the first `check` after a longer one.
+            limit: The longest harmless freeze in seconds; None disables the watchdog.
             clock: Monotonic seconds; it must advance while the loop is busy.
         """
-        self.delay = 0.0
-        """Seconds by which the event loop's last timer was late."""
-        self._limit = limit
-        self._on_frozen = on_frozen
+        self._limit = math.inf if limit is None else limit
+        self._listeners: list[Callable[[], None]] = []
         self._clock = clock
-        self._running_at = self._beat_at = clock()
+        self._running_at = clock()
         self._loop = asyncio.get_running_loop()
         self._timer = self._loop.call_later(_BEAT, self._beat)
         self._stopping = threading.Event()
-        threading.Thread(target=self._watch, name="stall-watchdog", daemon=True).start()
+        if limit is not None:
+            threading.Thread(target=self._watch, name="stall-watchdog", daemon=True).start()
 
-    @property
-    def still_for(self) -> float:
-        """Seconds for which the event loop's timer is overdue. Any thread may ask."""
-        return max(0.0, self._clock() - self._beat_at - _BEAT)
+    def on_frozen(self, listener: Callable[[], None]) -> None:
+        """Call back in the first `check` after a freeze."""
+        self._listeners.append(listener)
 
     def check(self) -> None:
         """Report a freeze, once; cheap enough for each packet."""
@@ -56,7 +57,8 @@ class StallWatchdog:
         if (gap := now - self._running_at) > self._limit:
             log.warning("The process was frozen for %.1f s; disconnecting all clients", gap)
             self._running_at = now
-            self._on_frozen()
+            for listener in self._listeners:
+                listener()
 
     def stop(self) -> None:
         """Stop watching."""
@@ -70,7 +72,5 @@ class StallWatchdog:
                 self._running_at = now
 
     def _beat(self) -> None:
-        self.delay = self.still_for
         self.check()
-        self._beat_at = self._clock()
         self._timer = self._loop.call_later(_BEAT, self._beat)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from contracts.kafka_topics import DEFAULT_PREFIX
 from coordinator.sessions.ownership import Process
 from kafkaio.groups.members import GroupMembers
 
@@ -62,16 +61,6 @@ class Absences:
             for process, since in self._since.items()
             if process[0] in restarted or now >= max(since + self._grace, self._trusted_at)
         }
-
-
-def group_of(prefix: str) -> str:
-    """The owners' consumer group for a topic prefix."""
-    return "sluicemq-sessions" if prefix == DEFAULT_PREFIX else f"sluicemq-sessions-{prefix}"
-
-
-def member_name(process: Process) -> str:
-    """A gateway's Kafka client id in its consumer groups."""
-    return ":".join(process)
 
 
 def processes_of(group: GroupMembers | None) -> set[Process]:

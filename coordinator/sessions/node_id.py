@@ -1,4 +1,4 @@
-"""Checks that no running gateway has this gateway's node id.
+"""Checks that no running node has this coordinator's node id.
 
 A killed gateway stays in the owners' group until its session times out. A member that outlasts that is alive.
 """
@@ -8,9 +8,10 @@ from __future__ import annotations
 import asyncio
 import time
 
+from coordinator.errors import DuplicateNodeError
+from coordinator.sessions.leases import Leases
 from coordinator.sessions.membership import processes_of
 from coordinator.sessions.ownership import Process
-from edge.gateway.errors import DuplicateNodeError
 from kafkaio.clients import START_TIMEOUT
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupDescriber
@@ -46,3 +47,19 @@ async def await_sole_use(describer: GroupDescriber, me: Process, session_timeout
         f"Cannot check that node id {node} is free: Kafka does not report a stable group of gateways. "
         "Check that every broker is reachable from this host."
     )
+
+
+async def check_not_leased(leases: Leases, node: str) -> None:
+    """Check that no edge holds a lease on this node id.
+
+    Raises:
+        DuplicateNodeError: One does.
+    """
+    # An open transaction can hide the newest leases until a coordinator, perhaps this one, has started.
+    if not await asyncio.to_thread(leases.catch_up):
+        await asyncio.to_thread(leases.catch_up)
+    if any(holder == node for holder, _ in leases.holders):
+        raise DuplicateNodeError(
+            f"Node id {node} is leased by an edge. Stop that edge, or let a running coordinator expire its lease, "
+            "or give this node another id with --node or TB_SERVICE_ID."
+        )

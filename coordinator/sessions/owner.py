@@ -1,4 +1,4 @@
-"""The session owner: decides the sessions of the request partitions that are assigned to this gateway.
+"""The session owner: decides the sessions of the request partitions that are assigned to this coordinator.
 
 A batch applies events, losses and timers partition by partition, and commits all effects in one transaction. Membership
 of the owners' group is also a gateway's sign of life (membership.py), so it joins before it accepts a client.
@@ -10,23 +10,22 @@ import logging
 import time
 from collections.abc import Collection
 
-from contracts.kafka_topics import KafkaTopics
+from contracts.consumer_groups import sessions_group
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
+from coordinator.context import CoordinatorContext
+from coordinator.sessions.fences import Fences
 from coordinator.sessions.liveness import Liveness
-from coordinator.sessions.membership import group_of, member_name
 from coordinator.sessions.ownership import Ownership, Process
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
 from coordinator.sessions.session_count import SessionCountReader
 from coordinator.sessions.transactions import Decided, Transactions
-from kafkaio import Kafka, KafkaException
+from kafkaio import KafkaException
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
-from kafkaio.topics import partition_counts
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -39,71 +38,53 @@ _SOON = 0.1  # the same while a timer or a loss is near
 
 
 class Owner(Role[OwnedPartition]):
-    """Communicates with its own gateway as with all others: through Kafka."""
+    """Communicates with the edge in its own process as with all others: through Kafka."""
 
     def __init__(
-        self,
-        kafka: Kafka,
-        topics: KafkaTopics,
-        me: Process,
-        session_timeout_ms: int,
-        removal_delay_ms: int,
-        transactions: Transactions,
-        quotas: Quotas | None,
+        self, context: CoordinatorContext, liveness: Liveness, transactions: Transactions, fences: Fences
     ) -> None:
-        """Prepare to join the group.
-
-        Args:
-            kafka: The cluster.
-            topics: The names of the Kafka topics.
-            me: This gateway's node id and boot.
-            session_timeout_ms: Kafka drops a member that sends no heartbeat for this long.
-            removal_delay_ms: How long an APPLICATION's Kafka topic outlives its session.
-            transactions: Writes the effects; `stop` closes it.
-            quotas: The cluster's session limits, if any.
+        """Prepare to join the group. `stop` closes `transactions` and `fences`.
 
         Raises:
-            KafkaNotReadyError: Kafka is unreachable, or the session topics differ in their partitions.
+            KafkaNotReadyError: The session topics differ in their partition counts.
         """
+        kafka, topics, config = context.kafka, context.topics, context.config
         alike = (topics.sessions, topics.session_requests, topics.removed_applications)
-        counts = partition_counts(kafka, alike)
+        counts = {topic: context.partitions[topic] for topic in alike}
         if len(set(counts.values())) > 1:
             found = ", ".join(f"{topic} has {count}" for topic, count in counts.items())
             raise KafkaNotReadyError(f"{found} partitions: give all the same number")
-        group, requests = group_of(topics.prefix), topics.session_requests
+        group, requests = sessions_group(topics.prefix), topics.session_requests
         self._kafka, self._topics = kafka, topics
-        self._removal_delay_ms = removal_delay_ms
-        self._transactions = transactions
-        self._quotas = quotas
-        self._census = (
-            None if quotas is None else SessionCountReader(kafka, group, requests, counts[requests])
-        )
-        self.liveness = Liveness(GroupDescriber(kafka, group), me)
+        self._removal_delay_ms = round(config.app_removal_delay * 1_000)
+        self._liveness, self._transactions, self._fences = liveness, transactions, fences
+        self._quotas: Quotas | None = None
+        self._counts: SessionCountReader | None = None
+        self._elsewhere = Census()
+        if config.sessions_limit or config.applications_limit:
+            self._quotas = Quotas(config.sessions_limit, config.applications_limit)
+            self._counts = SessionCountReader(kafka, group, requests, counts[requests])
         spec = GroupSpec(
             name="Session owner",
             kafka=kafka,
             group=group,
             topic=requests,
-            client_id=member_name(me),
-            session_timeout_ms=session_timeout_ms,
+            client_id=context.member,
+            session_timeout_ms=context.session_timeout_ms,
             transactional_id=lambda number: f"{topics.sessions}-{number}",
             transaction_timeout_ms=30_000,  # a lost gateway's wills can make a large transaction
+            with_ends=True,
             retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
 
-    def start(self) -> None:
-        """Join the group."""
-        self.worker.start()
-        self.liveness.start()
-
     def stop(self) -> None:
-        """Leave the group. Call it once this gateway's last event is durable."""
+        """Leave the group. Blocks."""
         self.worker.stop()
-        self.liveness.stop()
         self._transactions.close()
-        if self._census is not None:
-            self._census.close()
+        self._fences.close()
+        if self._counts is not None:
+            self._counts.close()
 
     def load(self, takeover: Takeover) -> OwnedPartition:
         """See `Role`."""
@@ -112,28 +93,31 @@ class Owner(Role[OwnedPartition]):
     def rebalanced(self, *, is_lost: bool) -> None:
         """See `Role`."""
         if is_lost:
-            self.liveness.disturbed()
-        self.liveness.look_soon()
+            self._liveness.disturbed()
+        self._liveness.look_soon()
 
     def idle_seconds(self, states: Collection[OwnedPartition]) -> float:
         """See `Role`."""
         soon_ms = epoch_ms() + 1_000
         is_near = any(owned.is_due(soon_ms) or owned.ownership.is_waiting for owned in states)
-        return _SOON if is_near or self.liveness.is_anybody_absent else _IDLE
+        return _SOON if is_near or self._liveness.is_anybody_absent else _IDLE
 
     def process(self, batch: GroupBatch[OwnedPartition]) -> None:
         """See `Role`."""
         partitions = batch.states.values()
-        for process in self.liveness.take_lost():
+        for process in self._liveness.take_lost():
             self._lose(process, partitions)
         if batch.records:
             self._count(partitions)
         now_ms, decided_at = epoch_ms(), time.monotonic()
         decided: Decided = []
         for number, owned in batch.states.items():
+            if number in batch.ends:
+                owned.reached(batch.ends[number])
             if number in batch.records or owned.is_due(now_ms):
                 batch.changed.add(number)
-                if effects := owned.decide(batch.records.get(number, ()), now_ms):
+                others = self._sessions_besides(owned, partitions)
+                if effects := owned.decide(batch.records.get(number, ()), now_ms, others):
                     decided.append((owned, effects))  # events without effects may be read again
         if decided:
             self._transactions.commit(batch, decided, decided_at)
@@ -142,10 +126,11 @@ class Owner(Role[OwnedPartition]):
             time.sleep(min(_PAUSE * (time.monotonic() - decided_at), _GATHER))
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
-        liveness, before = self.liveness, self.liveness.holders
-        liveness.holders = frozenset(one for owned in partitions for one in owned.ownership.processes)
-        if liveness.holders - before or any(owned.ownership.is_waiting for owned in partitions):
-            liveness.look_soon()
+        self._liveness.watch(frozenset(one for owned in partitions for one in owned.ownership.processes))
+        contested = dict(item for owned in partitions for item in owned.ownership.contested.items())
+        self._fences.update(contested, time.monotonic())
+        if contested:
+            self._liveness.look_soon()
 
     def _lose(self, process: Process, partitions: Collection[OwnedPartition]) -> None:
         """Record a loss. It takes effect after all the events that the lost gateway has written."""
@@ -166,12 +151,16 @@ class Owner(Role[OwnedPartition]):
             owned.losses[process] = ends[number]
         log.warning("Gateway %s (%s) is lost; releasing its sessions", *process)
 
+    def _sessions_besides(self, owned: OwnedPartition, partitions: Collection[OwnedPartition]) -> Census:
+        if self._quotas is None:
+            return self._elsewhere
+        return sum((other.ownership.census for other in partitions if other is not owned), self._elsewhere)
+
     def _count(self, partitions: Collection[OwnedPartition]) -> None:
-        """Update the session counts that the quotas use."""
-        if self._quotas is None or self._census is None:
+        """Read the other owners' session counts."""
+        if self._counts is None:
             return
-        self._quotas.here = lambda: sum((owned.ownership.census for owned in partitions), Census())
         try:
-            self._quotas.elsewhere = self._census.read({owned.number for owned in partitions})
+            self._elsewhere = self._counts.read({owned.number for owned in partitions})
         except KafkaException as error:
             log.warning("Cannot count the cluster's sessions; using the last count: %s", error)

@@ -95,6 +95,8 @@ MOST_WILL_BYTES = 16 << 20
 MOST_EFFECTS = 20_000
 """A step ends no further session once it has this many effects, because CONNECTs wait for its transaction."""
 
+_NO_SESSIONS = Census()
+
 Process = tuple[str, str]
 """One life of a gateway: its node id, and its boot."""
 
@@ -166,15 +168,20 @@ class Ownership:
 
     # events
 
-    def apply(self, client_id: str, event: SessionEvent, now_ms: int) -> list[Effect]:
-        """What follows from an event of the log."""
+    def apply(
+        self, client_id: str, event: SessionEvent, now_ms: int, others: Census = _NO_SESSIONS
+    ) -> list[Effect]:
+        """The effects of an event. `others` counts the sessions of all other partitions, for the quotas."""
+        if (
+            self._quotas is not None
+            and isinstance(event, ConnectRequested)
+            and self._quotas.refuses(self._sessions.get(client_id), event, self.census + others)
+        ):
+            return [refusal(client_id, event, QUOTA_EXCEEDED)]
         return list(_APPLIERS[type(event)](self, client_id, event, now_ms))
 
     def _connect(self, client_id: str, event: ConnectRequested, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
-        if self._quotas is not None and self._quotas.refuses(session, event):
-            yield _refusal(client_id, event, QUOTA_EXCEEDED)
-            return
         if session is None or session.state == OFFLINE:
             yield from self._wills.keep(client_id, event.connection, event.will)
             yield from self._grant(client_id, event, now_ms)
@@ -183,7 +190,7 @@ class Ownership:
             return
         yield Disconnect(session.node, DisconnectWanted(client_id, session.connection))
         if session.pending is not None:
-            yield _refusal(client_id, session.pending, SESSION_TAKEN_OVER)
+            yield refusal(client_id, session.pending, SESSION_TAKEN_OVER)
             yield from self._wills.drop(client_id, session.pending.connection)
         yield from self._wills.keep(client_id, event.connection, event.will)
         yield self._store(client_id, replace(session, pending=replace(event, will=None)))
@@ -321,6 +328,11 @@ class Ownership:
     def is_waiting(self) -> bool:
         """Whether anybody waits for another connection's end."""
         return bool(self._waiting)
+
+    @property
+    def contested(self) -> dict[str, SessionRecord]:
+        """By client id, the sessions that a pending connection waits for."""
+        return {client_id: self._sessions[client_id] for client_id in self._waiting}
 
     def lose(self, process: Process, now_ms: int, most: int = 1_000) -> list[Effect]:
         """A gateway is gone: so are its connections, so many at most, those that wait included.
@@ -502,7 +514,8 @@ def _will_bytes(effects: Iterable[Effect]) -> int:
     return sum(effect.kept.will.size for effect in effects if isinstance(effect, PublishWill))
 
 
-def _refusal(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
+def refusal(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
+    """The answer that rejects a CONNECT."""
     return Answer(connect.node, client_id, Refused(connect.connection, reason))
 
 

@@ -6,19 +6,23 @@ The state is the same-numbered partition of `tbmq.client.session` and of `tbmq.s
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import cast
 
 from contracts import removal_record, session_event, session_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
+from contracts.session_census import Census
+from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
 from coordinator.sessions.effects import Effect, without_superseded
-from coordinator.sessions.ownership import Ownership, Process
+from coordinator.sessions.ownership import Ownership, Process, refusal
 from kafkaio import Message
 from kafkaio.groups.role import Takeover
 from kafkaio.records import record_headers
 
 log = logging.getLogger(__name__)
+
+_SERVER_UNAVAILABLE = 0x88
 
 
 class OwnedPartition:
@@ -31,7 +35,8 @@ class OwnedPartition:
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
         self.losses: dict[Process, int] = {}
-        """Lost gateways, each with the offset before which it may have written events."""
+        """Lost nodes, each with the offset before which it may have written events."""
+        self._end_seen = 0
         for message in takeover.latest(topics.sessions):
             self._restore(message)
         for message in takeover.latest(topics.removed_applications):
@@ -42,32 +47,44 @@ class OwnedPartition:
         due_ms = self.ownership.next_deadline_ms
         return bool(self.losses) or (due_ms is not None and due_ms <= at_ms)
 
-    def decide(self, events: Sequence[Message], now_ms: int) -> list[Effect]:
+    def reached(self, end: int) -> None:
+        """The current batch extends to this offset, past any transaction markers and aborted records."""
+        self._end_seen = end
+
+    def decide(self, records: Sequence[Message], now_ms: int, others: Census) -> list[Effect]:
         """Apply events, losses that are due, and time. Reload the partition unless the effects are committed."""
         effects: list[Effect] = []
-        for message in events:
-            effects += self._apply(message, now_ms)
+        events = list(self._decode(records))
+        # A node that was cut off delivers old CONNECTs together with their ends. They must not take over or clear the
+        # session, which the client may have resumed elsewhere (I14).
+        withdrawn = {
+            event.connection for _, event in events if type(event) is ConnectionEnded and event.expiry is None
+        }
+        for client_id, event in events:
+            if type(event) is ConnectRequested and event.connection in withdrawn:
+                effects.append(refusal(client_id, event, _SERVER_UNAVAILABLE))
+            else:
+                effects += self.ownership.apply(client_id, event, now_ms, others)
         for process, end in list(self.losses.items()):
-            if self.next_offset >= end:
+            if max(self.next_offset, self._end_seen) >= end:
                 effects += self.ownership.lose(process, now_ms)
-                if process not in self.ownership.processes:  # else there is more, for further rounds
+                if process not in self.ownership.processes:  # otherwise the next batch continues
                     del self.losses[process]
         return without_superseded(effects + self.ownership.expire(now_ms))
 
-    def _apply(self, message: Message, now_ms: int) -> list[Effect]:
-        offset = cast(int, message.offset())
-        if offset < self.next_offset:
-            return []
-        self.next_offset = offset + 1
-        try:
-            client_id, part = session_record.decode_key(message.key())
-            if part is not None:
-                raise RecordError("an event's key is not a client id")
-            event = session_event.decode_event(message.value(), record_headers(message))
-        except RecordError as error:
-            log.warning("session event %d:%d is skipped: %s", self.number, offset, error)
-            return []
-        return self.ownership.apply(client_id, event, now_ms)
+    def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:
+        for message in records:
+            offset = cast(int, message.offset())
+            if offset < self.next_offset:
+                continue
+            self.next_offset = offset + 1
+            try:
+                client_id, part = session_record.decode_key(message.key())
+                if part is not None:
+                    raise RecordError("an event's key is not a client id")
+                yield client_id, session_event.decode_event(message.value(), record_headers(message))
+            except RecordError as error:
+                log.warning("Skipping session event %d:%d: %s", self.number, offset, error)
 
     def _restore(self, message: Message) -> None:
         key, value = message.key(), message.value()
@@ -75,7 +92,7 @@ class OwnedPartition:
             client_id, part = session_record.decode_key(key)
             record = None if value is None else session_record.decode(key, value, record_headers(message))
         except RecordError as error:
-            log.warning("session record %d:%s is skipped: %s", self.number, message.offset(), error)
+            log.warning("Skipping session record %d:%s: %s", self.number, message.offset(), error)
             return
         self.ownership.restore(client_id, part, record)
 
@@ -83,6 +100,6 @@ class OwnedPartition:
         try:
             client_id, due_at_ms = removal_record.decode(message.key(), message.value())
         except RecordError as error:
-            log.warning("removal %d:%s is skipped: %s", self.number, message.offset(), error)
+            log.warning("Skipping removal %d:%s: %s", self.number, message.offset(), error)
             return
         self.ownership.removals.put(client_id, due_at_ms)

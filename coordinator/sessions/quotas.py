@@ -1,12 +1,9 @@
-"""How many sessions the whole cluster may have, as one owner of some of them decides it. Pure.
+"""Cluster-wide limits on the number of sessions. Pure.
 
-Exact for the partitions that it owns; what others own it knows as of their last transaction, so what they grant in the
-same moment may come on top.
+Other owners' counts are those of their last transaction, so concurrent grants can exceed a limit.
 """
 
 from __future__ import annotations
-
-from collections.abc import Callable
 
 from contracts.session_census import Census
 from contracts.session_event import APPLICATION, ConnectRequested
@@ -14,19 +11,15 @@ from contracts.session_record import SessionRecord
 
 
 class Quotas:
-    """Says who may not have a session; who has one may always come back."""
+    """Rejects new sessions only; an existing one can always be resumed."""
 
     def __init__(self, sessions: int, applications: int) -> None:
-        """Args: how many there may be; 0 for any number."""
+        """Args: the limits; 0 for none."""
         self._sessions = sessions
         self._applications = applications
-        self.elsewhere = Census()
-        """What others own."""
-        self.here: Callable[[], Census] = Census
-        """What is owned here, at any moment."""
 
-    def refuses(self, session: SessionRecord | None, event: ConnectRequested) -> bool:
-        """Whether a client's session would be one too many; `session` is what it has."""
+    def refuses(self, session: SessionRecord | None, event: ConnectRequested, present: Census) -> bool:
+        """Whether a CONNECT exceeds a limit, given the client's session and the cluster's count."""
         is_new = session is None and self._sessions > 0
         is_new_application = (
             self._applications > 0
@@ -34,14 +27,11 @@ class Quotas:
             and event.expiry > 0
             and (session is None or not is_counted_application(session))
         )
-        if not is_new and not is_new_application:
-            return False
-        present = self.here() + self.elsewhere
         return (is_new and present.sessions >= self._sessions) or (
             is_new_application and present.applications >= self._applications
         )
 
 
 def is_counted_application(session: SessionRecord) -> bool:
-    """Whether a session is one of those that the quota on applications counts."""
+    """Whether a session counts towards the limit on applications."""
     return session.is_persistent and session.client_type == APPLICATION

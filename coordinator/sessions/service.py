@@ -1,86 +1,96 @@
-"""Who may be in: this gateway's clients, and its part in deciding for all of the cluster."""
+"""The facade of the session owner and the share dispatcher, which share one view of the living nodes."""
 
 from __future__ import annotations
 
+import asyncio
+import threading
+from contextlib import closing
+
+from contracts.consumer_groups import sessions_group
+from coordinator.context import CoordinatorContext
+from coordinator.forwarding.service import ForwardingService
+from coordinator.publishing.service import PublishingService
+from coordinator.sessions.fences import Fences
+from coordinator.sessions.leases import Leases
+from coordinator.sessions.liveness import Liveness
+from coordinator.sessions.node_id import await_sole_use, check_not_leased
 from coordinator.sessions.owner import Owner
+from coordinator.sessions.releases import Releases
 from coordinator.sessions.transactions import Transactions
-from coordinator.shares.dispatcher import Dispatcher, DispatcherSetting
-from coordinator.shares.releases import Releases
-from coordinator.subscriptions.route_headers import RouteHeaders
-from edge.gateway.context import EdgeContext
-from edge.gateway.delivery.pipeline import DeliveryPipeline
-from edge.gateway.publish.admission import will_refusal
-from edge.gateway.publish.pipeline import PublishPipeline, Views
-from edge.gateway.sessions.changes import Changes
-from edge.gateway.sessions.clients import Clients, Surroundings
-from edge.gateway.sessions.requests import Requests
-from edge.gateway.sessions.will_publishing import WillPublishing
-from edge.gateway.subscriptions.retained.service import Retention
-from telemetry.stall_watchdog import StallWatchdog
+from coordinator.sessions.will_publications import WillPublications
+from coordinator.shares.dispatcher import Dispatcher
+from coordinator.subscriptions.service import SubscriptionService
+from kafkaio.clients import START_TIMEOUT
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.groups.members import GroupDescriber
 
 
-class ClusterPart:
-    """Clients here, and what this gateway owns: sessions, and the dispatch of share groups."""
+class SessionsService:
+    """Create it in the event loop."""
 
     def __init__(
         self,
-        life: EdgeContext,
-        way_in: PublishPipeline,
-        delivery: DeliveryPipeline,
-        retention: Retention,
-        requests: Requests,
-        views: Views,
+        context: CoordinatorContext,
+        subscriptions: SubscriptionService,
+        publishing: PublishingService,
+        forwarding: ForwardingService,
     ) -> None:
-        config, kept, open_backlogs = life.config, delivery.kept, delivery.open_backlogs
-        wills = WillPublishing(requests.send, way_in.ingress.submit, lambda: self.pulse.check())
-        around = Surroundings(
-            requests.send,
-            wills.publish,
-            kept.leave,
-            kept.detach,
-            kept.resume,
-            will_refusal,
-            Changes(life.topics.command_answers, life.appender, delivery.subscribing).change,
-        )
-        self.clients = Clients(
-            life.me,
-            life.counters,
-            around,
-            persistence=delivery.persistence is not None,
-            types=config.client_types,
-            longest=config.longest_sessions,
-        )
-        # Who misses heartbeats, which go out twice a second, for the session timeout is lost a second after that.
-        self.pulse = StallWatchdog(max(config.session_timeout - 0.5, 2.0), self.clients.give_up)
-        self.releases = Releases(open_backlogs()) if open_backlogs else None
-        self.fresh_headers = RouteHeaders(
-            views(lambda: self.owner.worker.stopping.is_set()), life.fresh, retention.writer.read_header
-        )
-        returned = self.releases.returned if self.releases else None
-        self.owner: Owner = Owner(
-            life.kafka,
-            life.topics,
-            life.me,
-            life.session_timeout_ms,
-            round(config.app_removal_delay * 1_000),
-            Transactions(
-                life.kafka, life.topics, life.partitioner, life.destinations, returned, self.fresh_headers
-            ),
-            config.quotas,
-        )
-        liveness = self.owner.liveness
+        """Raises `KafkaNotReadyError`."""
+        kafka, topics = context.kafka, context.topics
+        self._context, self._group = context, sessions_group(topics.prefix)
+        self._stopping = threading.Event()
+        self._leases = Leases(kafka, topics.edges, context.partitions[topics.edges])
+        self.liveness = Liveness(GroupDescriber(kafka, self._group), self._leases, context.me)
+        self._releases = Releases(forwarding.open_backlogs())
+        self._publisher = publishing.batch_publisher(self._stopping.is_set)
+        wills = WillPublications(kafka, topics, context.partitioner, self._publisher)
+        transactions = Transactions(context, wills, self._releases)
+        self.owner = Owner(context, self.liveness, transactions, Fences(kafka, topics, self._leases))
         self.dispatcher = Dispatcher(
-            DispatcherSetting(
-                life.kafka,
-                life.topics,
-                life.member,
-                life.session_timeout_ms,
-                open_backlogs() if open_backlogs else None,
-                lambda: liveness.living,
-                liveness.look_soon,
-                life.counters,
-                config.strategies,
-                life.destinations,
-            ),
-            views,
+            context, subscriptions, forwarding.open_backlogs(), self.liveness.responsive
         )
+
+    async def claim_node_id(self) -> None:
+        """Call it once, before `start` and before anything is written in this node's name.
+
+        Raises:
+            DuplicateNodeError: A running node has the same id.
+            KafkaNotReadyError: Kafka does not answer.
+        """
+        self._leases.start()
+        await self._await_sole_use()
+        await check_not_leased(self._leases, self._context.node)
+
+    async def start(self) -> None:
+        """Join the consumer groups; the node may accept clients afterwards. Raises as `claim_node_id` does."""
+        self.owner.worker.start()
+        self.dispatcher.worker.start()
+        self.liveness.start()
+        if not await asyncio.to_thread(self.liveness.joined.wait, START_TIMEOUT):
+            raise KafkaNotReadyError(
+                f"Cannot join the consumer group {self._group} at {self._context.kafka}. "
+                "Check that all brokers are reachable, and that they allow SLUICEMQ_SESSION_TIMEOUT_SEC."
+            )
+        await self._await_sole_use()  # another node may have started at the same time
+
+    async def stop(self) -> None:
+        """Leave the groups. Call it once this node's last session event is durable."""
+        self.owner.worker.stopping.set()
+        self._stopping.set()
+        self._releases.cancel()
+        stops = (self._stop_owner, self.dispatcher.stop, self._stop_liveness)
+        await asyncio.gather(*(asyncio.to_thread(stop) for stop in stops))
+
+    async def _await_sole_use(self) -> None:
+        context = self._context
+        with closing(GroupDescriber(context.kafka, self._group)) as describer:
+            await await_sole_use(describer, context.me, context.config.session_timeout)
+
+    def _stop_owner(self) -> None:
+        self.owner.stop()
+        self._publisher.close()
+        self._releases.close()
+
+    def _stop_liveness(self) -> None:
+        self.liveness.stop()
+        self._leases.stop()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from contracts import (
     command_answer,
@@ -14,9 +14,9 @@ from contracts import (
     session_record,
 )
 from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
-from contracts.ordering import TopicPartitioner
 from contracts.persisted_record import EventKind
 from contracts.persisted_record import Message as PersistedMessage
+from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.sessions.answers import parts_of
 from coordinator.sessions.effects import (
@@ -31,21 +31,18 @@ from coordinator.sessions.effects import (
 )
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.plain_effects import PlainEffects
+from coordinator.sessions.releases import Releases
 from coordinator.sessions.topic_removal import TopicRemoval
 from coordinator.sessions.will_publications import WillPublications
-from coordinator.subscriptions.route_headers import RouteHeaders
-from kafkaio import Kafka, KafkaError, KafkaException, Producer, TopicPartition
+from kafkaio import KafkaError, KafkaException, Producer, TopicPartition
 from kafkaio.clients import new_producer
-from kafkaio.destinations import Destinations
 from kafkaio.groups.role import GroupBatch
-from kafkaio.topics import partition_count
 from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
 
 Decided = list[tuple[OwnedPartition, list[Effect]]]
 """Partitions and their effects."""
-Returned = Callable[[Release], Sequence[PersistedMessage]]
 _Response = tuple[KafkaTopic, bytes, bytes]
 """Topic, key and value of a record for a gateway or an administrator."""
 
@@ -53,34 +50,12 @@ _Response = tuple[KafkaTopic, bytes, bytes]
 class Transactions:
     """Turns effects into records."""
 
-    def __init__(
-        self,
-        kafka: Kafka,
-        topics: KafkaTopics,
-        partitioner: TopicPartitioner,
-        destinations: Destinations,
-        returned: Returned | None = None,
-        fresh_headers: RouteHeaders | None = None,
-    ) -> None:
-        """Prepare to write.
-
-        Args:
-            kafka: The cluster.
-            topics: The names of the Kafka topics.
-            partitioner: Of `tbmq.msg.all`, for wills.
-            destinations: Knows which response topics are unavailable.
-            returned: Finds the messages that an ended session returns to its share groups; None without a store.
-            fresh_headers: Finds the in-band routes of wills.
-
-        Raises:
-            KafkaNotReadyError: Kafka is unreachable, or a topic is missing.
-        """
-        self._kafka, self._topics, self._destinations = kafka, topics, destinations
-        self._wills = WillPublications(kafka, topics, partitioner, fresh_headers)
-        self._plain = PlainEffects(kafka, topics, partition_count(kafka, topics.subscriptions))
-        self._plain.prepare()
+    def __init__(self, context: CoordinatorContext, wills: WillPublications, releases: Releases) -> None:
+        kafka, topics = context.kafka, context.topics
+        self._kafka, self._topics, self._destinations = kafka, topics, context.destinations
+        self._wills, self._releases = wills, releases
+        self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
-        self._returned: Returned = returned or (lambda _: [])
         self._deferred: Producer | None = None
 
     def commit(self, batch: GroupBatch[OwnedPartition], decided: Decided, decided_at: float) -> None:
@@ -95,7 +70,7 @@ class Transactions:
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
-        releases = [(effect, self._returned(effect)) for effect in effects if isinstance(effect, Release)]
+        releases = [(one, self._releases.returned(one)) for one in effects if isinstance(one, Release)]
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
         with batch.transaction(min(batch.states), [self._offset(one) for one, _ in decided]) as transaction:

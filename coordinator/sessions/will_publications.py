@@ -1,34 +1,28 @@
-"""Publishes of wills by their owner: what stands in `tbmq.msg.all` of those that a lost gateway left.
+"""Publishes the wills that a remote edge or a lost node has left to the owner.
 
-They are written in the transaction that ends the wills in the owner's state, so each is there exactly once, whatever
-becomes of the owner. If the lost gateway was about to publish one, the log is searched for it first; the gateway had
-said from when on. The router reads committed records alone.
+A will is written in the transaction that deletes it from the owner's state, so it is published exactly once (I8). If
+its node had announced it with `WillBegun`, `tbmq.msg.all` is searched for it first.
 """
 
 from __future__ import annotations
 
 import logging
-import uuid
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from contracts import delayed_record, retained_record
 from contracts import headers as h
 from contracts.kafka_topics import KafkaTopics
+from contracts.link.port import InboundMessage, Result
 from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
-from contracts.record_sizes import record_bytes
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import WILL
-from coordinator.publishing.publications import Publication, publish, retain
+from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
 from coordinator.sessions.effects import PublishWill
-from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import RouteHeaders
 from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
-from kafkaio.records import position_of, record_headers
-from kafkaio.topics import partition_count
+from kafkaio.records import record_headers
 from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
@@ -37,91 +31,43 @@ _CLOCK_STEP_MS = 5_000  # by which a clock may be set back between a will's anno
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
-    """What is to be written for wills."""
+class PreparedWills:
+    """The records to write for a batch's wills."""
 
-    publications: list[Publication]
-    there: list[Message]
-    """Those in `tbmq.msg.all` that their gateways had published, and may not have retained."""
-    postponed: list[Publication]
-    """Those whose routes do not fit yet. They become delayed messages, which the scheduler retries."""
+    unpublished: list[Prepared]
+    to_retain: list[Message]
+    """Wills that their nodes had published, but perhaps not retained."""
 
 
 class WillPublications:
-    """Makes records of wills; it blocks."""
+    """For the owner's thread. Methods block, and raise `KafkaException` or `KafkaNotReadyError`."""
 
     def __init__(
-        self,
-        kafka: Kafka,
-        topics: KafkaTopics,
-        partitioner: TopicPartitioner,
-        fresh_headers: RouteHeaders | None = None,
+        self, kafka: Kafka, topics: KafkaTopics, partitioner: TopicPartitioner, publisher: BatchPublisher
     ) -> None:
-        """Prepare to publish.
+        self._kafka, self._topic = kafka, topics.publishes
+        self._partitioner, self._publisher = partitioner, publisher
 
-        Args:
-            kafka: Bootstrap servers.
-            topics: The names of the Kafka topics.
-            partitioner: Of `tbmq.msg.all`.
-            fresh_headers: Finds in-band routes (I2); None where nobody subscribes.
-        """
-        self._kafka, self._topics, self._topic = kafka, topics, topics.publishes
-        self._partitioner = partitioner
-        self._fresh_headers = fresh_headers
-
-    def prepare(self, wills: Sequence[PublishWill]) -> Prepared:
-        """What is to be written for these; those that their gateways have published are not published again.
-
-        Raises:
-            KafkaException, KafkaNotReadyError: Kafka does not answer.
-        """
-        there = self._published(wills)
-        missing = [effect.kept for effect in wills if effect.kept.connection.encode() not in there]
-        now_ms = epoch_ms()
-        records = [
-            Publication(
-                kept.will.topic.encode(), kept.will.payload, kept.will.published(kept.connection, now_ms)
-            )
-            for kept in missing
-        ]
-        asked = [
-            (kept.will.topic, kept.will.qos, record_bytes(record.topic, record.value, record.headers))
-            for kept, record in zip(missing, records, strict=True)
-        ]
-        found = [None] * len(asked) if self._fresh_headers is None else self._fresh_headers.of(asked)
-        prepared = Prepared([], [message for message in there.values() if _is_retained(message)], [])
-        for record, routes in zip(records, found, strict=True):
-            if isinstance(routes, RoutesTooLargeError):
-                prepared.postponed.append(record)
+    def prepare(self, wills: Sequence[PublishWill]) -> PreparedWills:
+        """Find out which wills are still unpublished, and their routes."""
+        published = self._published(wills)
+        messages = [_message(one) for one in wills if one.kept.connection.encode() not in published]
+        prepared = PreparedWills([], list(filter(_is_retained, published.values())))
+        for message, outcome in zip(messages, self._publisher.prepare(messages), strict=True):
+            if isinstance(outcome, Result):
+                log.warning("Dropping the will of client %r: %s", message.client_id[:200], outcome.error)
             else:
-                prepared.publications.append(replace(record, routes=routes))
-        if wills:
-            log.info("%d wills of lost connections are published, of %d", len(records), len(wills))
+                prepared.unpublished.append(outcome or self._publisher.postpone(message))
         return prepared
 
-    def write(self, transaction: Transaction, prepared: Prepared) -> None:
+    def write(self, transaction: Transaction, prepared: PreparedWills) -> None:
         """Add the prepared records to a transaction."""
-        if prepared.postponed:
-            self._postpone(transaction, prepared.postponed)
-        headers = self._fresh_headers
-        read = retained_record.subscriptions_header({}) if headers is None else headers.subscriptions_read
-        publish(transaction, self._topics, self._partitioner, prepared.publications, read)
-        for message in prepared.there:
-            published = [one for one in record_headers(message) if one[0] != h.ROUTES]
-            will = Publication(message.key() or b"", message.value() or b"", published)
-            retain(transaction, self._topics, will, read, position_of(message))
-
-    def _postpone(self, transaction: Transaction, wills: Sequence[Publication]) -> None:
-        topic, due = self._topics.delayed, delayed_record.due_header(epoch_ms())
-        partitioner = TopicPartitioner(self._partitioner.rules, partition_count(self._kafka, topic))
-        for will in wills:
-            key = delayed_record.encode_key(will.topic.decode(), uuid.uuid4().hex)
-            transaction.produce(
-                topic, will.value, key, [*will.headers, due], partitioner.partition(will.topic)
-            )
+        self._publisher.write(transaction, prepared.unpublished)
+        for record in prepared.to_retain:
+            self._publisher.retain(transaction, record)
 
     def _published(self, wills: Sequence[PublishWill]) -> dict[bytes, Message]:
-        """By connection, of those whose gateway was about to publish their will: the will that is there."""
+        """By connection id, the announced wills that are in the log."""
         begun: dict[int, int] = {}
         for effect in wills:
             at_ms = effect.kept.begun_at_ms
@@ -139,6 +85,14 @@ class WillPublications:
                     if connection in wanted:
                         found[connection] = message
         return found
+
+
+def _message(effect: PublishWill) -> InboundMessage:
+    will = effect.kept.will
+    headers = will.published(effect.kept.connection, epoch_ms())
+    return InboundMessage(
+        will.topic, will.payload, will.qos, RETAIN_HEADERS[True] in headers, headers, effect.client_id
+    )
 
 
 def _is_retained(message: Message) -> bool:

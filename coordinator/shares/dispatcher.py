@@ -1,4 +1,4 @@
-"""The share dispatcher: chooses members for the partitions of `tbmq.msg.shared` that are assigned to this gateway.
+"""The share dispatcher: chooses members for the partitions of `tbmq.msg.shared` that are assigned to this node.
 
 A batch brings the view of members up to date (I2), decides, and commits all partitions in one transaction.
 """
@@ -6,10 +6,10 @@ A batch brings the view of members up to date (I2), decides, and commits all par
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
 
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from coordinator.shares.backlogs import Backlogs
+from contracts.consumer_groups import shares_group
+from coordinator.context import CoordinatorContext
+from coordinator.forwarding.backlogs import Backlogs
 from coordinator.shares.commits import Commits, Decided, MembersChangedError
 from coordinator.shares.dispatch import (
     Deliver,
@@ -21,14 +21,10 @@ from coordinator.shares.dispatch import (
     receiver,
 )
 from coordinator.shares.partition import DispatchedPartition
-from coordinator.shares.strategies import Strategies
-from coordinator.subscriptions.view import SubscriptionView
-from kafkaio import Kafka
-from kafkaio.destinations import Destinations
+from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from stores.errors import StoreUnavailableError
-from telemetry.counters import Counters
 
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
 _SOON = 0.05  # the same while messages are parked, whose members may come back
@@ -36,62 +32,44 @@ _SOON = 0.05  # the same while messages are parked, whose members may come back
 _Batch = GroupBatch[DispatchedPartition]
 
 
-@dataclass(frozen=True)
-class DispatcherSetting:
-    """Where a dispatcher finds what it works with."""
-
-    kafka: Kafka
-    topics: KafkaTopics
-    name: str
-    """Under which it is a member of the group."""
-    session_timeout_ms: int
-    backlogs: Backlogs | None
-    """Reads what is parked; None where nothing can be, as no session lasts."""
-    nodes: Callable[[], Collection[str] | None]
-    """The gateways that live; None while nobody knows."""
-    look_soon: Callable[[], None]
-    """Asks to look who they are, since members are at others."""
-    counters: Counters
-    strategies: Strategies
-    """By which members are chosen; the same on all gateways, as any of them may have a group."""
-    destinations: Destinations
-
-
-def dispatchers_group(prefix: str) -> str:
-    """The name of the dispatchers' consumer group, one for each cluster that a Kafka serves."""
-    return "sluicemq-shares" if prefix == DEFAULT_PREFIX else f"sluicemq-shares-{prefix}"
-
-
 class Dispatcher(Role[DispatchedPartition]):
-    """One for each gateway."""
+    """One for each coordinator."""
 
     def __init__(
-        self, setting: DispatcherSetting, view: Callable[[Callable[[], bool]], SubscriptionView]
+        self,
+        context: CoordinatorContext,
+        subscriptions: SubscriptionService,
+        backlogs: Backlogs | None,
+        responsive: Callable[[Collection[str]], set[str]],
     ) -> None:
-        """Args: `view` makes the view of members, given a function that says whether to stop."""
-        self._setting, topics = setting, setting.topics
+        """Prepare to join the group.
+
+        Args:
+            context: The coordinator's.
+            subscriptions: Knows the members.
+            backlogs: Reads parked messages; None without a session store. `stop` closes it.
+            responsive: Selects the nodes that can take messages now.
+        """
+        self._context, topics = context, context.topics
+        self._backlogs, self._responsive = backlogs, responsive
         spec = GroupSpec(
             name="Share dispatcher",
-            kafka=setting.kafka,
-            group=dispatchers_group(topics.prefix),
+            kafka=context.kafka,
+            group=shares_group(topics.prefix),
             topic=topics.shares,
-            client_id=setting.name,
-            session_timeout_ms=setting.session_timeout_ms,
+            client_id=context.member,
+            session_timeout_ms=context.session_timeout_ms,
             transactional_id=lambda number: f"{topics.shares}-{number}",
             retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
-        self._view = view(self.worker.stopping.is_set)
-        self._commits = Commits(topics, self._view, setting.destinations)
-
-    def start(self) -> None:
-        """Join the group."""
-        self.worker.start()
+        self._view = subscriptions.view(self.worker.stopping.is_set)
+        self._commits = Commits(topics, self._view, context.destinations)
 
     def stop(self) -> None:
         """Leave the group. Blocks."""
         self.worker.stopping.set()
-        backlogs = self._setting.backlogs
+        backlogs = self._backlogs
         if backlogs is not None:
             backlogs.cancel()
         self.worker.stop()
@@ -101,8 +79,8 @@ class Dispatcher(Role[DispatchedPartition]):
 
     def load(self, takeover: Takeover) -> DispatchedPartition:
         """See `Role`."""
-        state = takeover.latest(self._setting.topics.share_states)
-        partition = DispatchedPartition(takeover.partition, self._setting.strategies, state)
+        state = takeover.latest(self._context.topics.share_states)
+        partition = DispatchedPartition(takeover.partition, self._context.config.strategies, state)
         partition.dispatch.state.next_offset = takeover.resume_offset(partition.next_offset, may_replay=True)
         return partition
 
@@ -151,15 +129,13 @@ class Dispatcher(Role[DispatchedPartition]):
             return
 
     def _reachable(self, groups: Iterable[str]) -> Collection[str]:
-        """The gateways with online members of these groups that are alive and can be written to."""
+        """The nodes with online members of these groups that are responsive and can be written to."""
         nodes = {one.node for group in groups for one in self._view.groups.members(group) if one.is_online}
-        if (living := self._setting.nodes()) is not None and not nodes.issubset(living):
-            self._setting.look_soon()  # one of them may have just joined
-            nodes.intersection_update(living)
+        nodes = self._responsive(nodes)
         return nodes - self._commits.unreachable(nodes)
 
     def _count(self, planned: Decided, dropped: int) -> None:
-        counters = self._setting.counters
+        counters = self._context.counters
         writes = [write for _, some in planned for write in some]
         counters.shared_deliveries += sum(isinstance(write, Deliver) for write in writes) - dropped
         counters.shared_parked += sum(isinstance(write, Park) for write in writes)
@@ -167,14 +143,14 @@ class Dispatcher(Role[DispatchedPartition]):
 
     def _give_all(self, partition: DispatchedPartition, batch: _Batch) -> None:
         """Give out what groups have parked whose members have come back, before anything newer is decided."""
-        backlogs = self._setting.backlogs
+        backlogs = self._backlogs
         if backlogs is None:
             return
         for name in sorted(partition.due & partition.dispatch.parked):
             members = self._view.groups.members(name)
             if is_abandoned(members):
                 self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
-            elif receiver(members, self._setting.nodes()) is not None:
+            elif receiver(members) is not None:
                 self._give(partition, name, backlogs, batch)
         partition.due.clear()
 
@@ -195,5 +171,5 @@ class Dispatcher(Role[DispatchedPartition]):
                     dispatch.undo()
 
     def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
-        self._setting.counters.shared_dropped += self._commits.commit(batch, [(partition, writes)])
+        self._context.counters.shared_dropped += self._commits.commit(batch, [(partition, writes)])
         partition.dispatch.given()

@@ -57,7 +57,7 @@ class Access:
         if database is not None:
             self._turned_away = TurnedAway(UnauthorizedClients(database).record)
         self._entrance = Authenticator(
-            Entry(chain, self._admitted, counters, let_in, timeout, self._turned_away, self._revised)
+            Entry(chain, self._admitted, counters, let_in, timeout, self._turned_away)
         )
         if database is not None:
             sources = Sources(database, StoredCredentials(database), BlockedClients(database), chains)
@@ -99,10 +99,6 @@ class Access:
             await self._turned_away.close()
         if self._database is not None:
             await asyncio.to_thread(self._database.close)
-
-    def _revised(self) -> None:
-        if self._watching is not None:
-            self._watching.revised()
 
 
 def open_access(

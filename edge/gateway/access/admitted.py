@@ -19,6 +19,8 @@ class Admitted:
 
     def __init__(self, drop_denied: Callable[[Connection], None]) -> None:
         """`drop_denied`: ends those of a connection's subscriptions that its permissions allow no more."""
+        self.needs_recheck = False
+        """Whether a connection was accepted on data that may have changed since it was read."""
         self._drop_denied = drop_denied
         self._identities: dict[Connection, Identity] = {}
         self._timers: dict[Connection, asyncio.TimerHandle] = {}

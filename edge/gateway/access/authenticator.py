@@ -50,8 +50,6 @@ class Entry:
     """Seconds that a client has from its CONNECT on."""
     turned_away: TurnedAway | None = None
     """None where there is no database."""
-    revised: Callable[[], None] = lambda: None
-    """Called when a client was let in by what was read while it might have changed."""
     most_at_a_time: int = _MOST_AT_A_TIME
 
 
@@ -70,7 +68,7 @@ class Authenticator:
         self._arrivals: dict[str, list[Connection]] = {}
         self._overtaken: set[Connection] = set()
         self._is_closed = False
-        self.conversing = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout, entry.revised)
+        self.conversing = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout)
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """A client wants in."""
@@ -183,7 +181,7 @@ class Authenticator:
             return  # what it has proven has ended already
         self._entry.let_in(connection, event)
         if is_stale:
-            self._entry.revised()
+            self._entry.admitted.needs_recheck = True
 
     def _overtake(self, connection: Connection) -> None:
         for earlier in self._arrivals.get(connection.client_id, ()):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.identities import Identity, identity_of
@@ -20,14 +19,11 @@ from identity.conversation import Challenge, Conversation, Proven
 class EnhancedAuthentication:
     """The conversations that are under way, one for each connection at most."""
 
-    def __init__(
-        self, chain: Chain, admitted: Admitted, timeout: float, revised: Callable[[], None] = lambda: None
-    ) -> None:
-        """`timeout`: seconds for a re-authentication. `revised`: called when one was successful."""
+    def __init__(self, chain: Chain, admitted: Admitted, timeout: float) -> None:
+        """`timeout`: seconds for a re-authentication."""
         self._chain = chain
         self._admitted = admitted
         self._timeout = timeout
-        self._revised = revised
         self._expected: dict[Connection, asyncio.Future[bytes | None]] = {}
         self._again: dict[Connection, asyncio.Task[None]] = {}
 
@@ -110,6 +106,6 @@ class EnhancedAuthentication:
             anew = identity_of(attempt, answer.success)
             anew.conversed = attempt
             self._admitted.change(connection, anew)
-            self._revised()
+            self._admitted.needs_recheck = True
             connection.core.authenticate(ReasonCode.SUCCESS, answer.data)
             connection.changed()

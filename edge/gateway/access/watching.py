@@ -92,7 +92,6 @@ class Watching:
         self._entrance = entrance
         self._period = period
         self._known: dict[Group, int] = {}
-        self._is_stale = False
         self._is_unavailable = False
         self._timer: asyncio.TimerHandle | None = None
         self._look: asyncio.Task[None] | None = None
@@ -116,15 +115,11 @@ class Watching:
         if self._look is not None:
             await asyncio.gather(self._look, return_exceptions=True)
 
-    def revised(self) -> None:
-        """Somebody was let in by what may be old: look again though no revision has grown."""
-        self._is_stale = True
-
     async def look(self) -> None:
         """Look once."""
         known = dict(self._known)
-        if self._is_stale:
-            self._is_stale = False
+        if self._admitted.needs_recheck:
+            self._admitted.needs_recheck = False
             known.pop(Group.CREDENTIALS, None)
             known.pop(Group.BLOCKED, None)
         present = list(self._admitted)
@@ -135,7 +130,7 @@ class Watching:
             if not self._is_unavailable:
                 log.warning("changes of rules and blocks have to wait: %s", error)
             self._is_unavailable = True
-            self._is_stale |= len(known) != len(self._known)
+            self._admitted.needs_recheck |= len(known) != len(self._known)
             return
         self._is_unavailable = False
         self._take(found, ids, {connection for connection, _ in present})
@@ -147,7 +142,7 @@ class Watching:
     def _looked(self, look: asyncio.Task[None]) -> None:
         if not look.cancelled() and (error := look.exception()) is not None:
             log.error("a look for changed rules broke", exc_info=error)
-            self._is_stale = True
+            self._admitted.needs_recheck = True
         if not self._is_stopped:
             self._timer = self._loop.call_later(self._period, self._look_soon)
 
@@ -194,7 +189,7 @@ class Watching:
         if id is None:
             return
         if id not in asked:  # let in meanwhile
-            self._is_stale = True
+            self._admitted.needs_recheck = True
         elif id not in found:
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
         elif found[id].rules != identity.rules:

@@ -7,11 +7,11 @@ from collections.abc import Callable
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.errors import CertificateFilesError
+from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 from edge.gateway.listeners.guarded_port import GuardedPort, Guards
-from edge.gateway.listeners.settings import WEBSOCKET_PATH
+from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
-from edge.gateway.settings.config import GatewayConfig
 from telemetry.counters import Counters
 
 _BACKLOG = 4096  # connections that may wait: all clients of a gateway that died come at once
@@ -19,19 +19,19 @@ Shell = Callable[[], tuple[Connection, asyncio.Protocol]]
 
 
 class Listeners:
-    """Opens and closes them; each connection that comes in gets a shell of its own.
-
-    Args:
-        config: Which there are, and where.
-        connection: Makes a shell.
-        counters: The gateway's.
+    """Opens and closes the ports, and calls `connection` for each accepted socket.
 
     Raises:
         CertificateFilesError: A listener with TLS has no certificate that it could use.
     """
 
     def __init__(
-        self, config: GatewayConfig, connection: Callable[[], Connection], counters: Counters
+        self,
+        config: ListenerSettings,
+        connection: Callable[[], Connection],
+        counters: Counters,
+        max_packet_size: int,
+        rates: ConnectionRates | None = None,
     ) -> None:
         self._config = config
         self._connection = connection
@@ -39,7 +39,7 @@ class Listeners:
         self._open: list[asyncio.Server | GuardedPort] = []
         self._watch: asyncio.TimerHandle | None = None
         # Twice a packet: one that is somewhat too large is then told so in MQTT (0x95) before its frame is too large.
-        self._maximum_message_size = 2 * config.max_packet_size
+        self._maximum_message_size = 2 * max_packet_size
         self.tcp: tuple[str, int] = (config.host, config.port)
         """Where MQTT over TCP is accepted, if it is."""
         self.websocket: tuple[str, int] | None = None
@@ -49,7 +49,7 @@ class Listeners:
         self.wss: tuple[str, int] | None = None
         """The same over WebSocket over TLS."""
         self._certificates: list[Certificates] = []
-        self._rates = config.connection_rates
+        self._rates = rates
         self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections)
         self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)
         self._guards_of_tls = self._guards_of_wss = None

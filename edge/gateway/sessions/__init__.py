@@ -1,1 +1,1 @@
-"""Sessions of the whole cluster: decided by one owner per client id, asked for by the gateway that has the client."""
+"""The edge's side of sessions: it asks the owner of a client id for the session, and reports the end."""

@@ -1,40 +1,32 @@
-"""Subscriptions that an administrator changes of clients that are here: as if the client had asked."""
+"""Applies an administrator's subscription changes as if the connected client had sent them."""
 
 from __future__ import annotations
 
-import logging
 from functools import partial
 
 from contracts import command_answer, session_event
 from contracts.command_answer import DONE, MOVED, CommandAnswer
+from contracts.link.port import Link, Log
 from contracts.session_event import ChangeWanted
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.subscriptions.packet_handler import Answer
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.states import State
-from kafkaio import KafkaError, KafkaException, Message
-from kafkaio.appender import Appender
-
-log = logging.getLogger(__name__)
 
 
 class Changes:
-    """Carries out what owners pass on."""
+    """Executes the commands that session owners forward."""
 
-    def __init__(self, topic: str, appender: Appender, subscribing: Subscribing) -> None:
-        """Args: `topic` is where the administration reads answers."""
-        self._topic = topic
-        self._appender = appender
-        self._subscribing = subscribing
+    def __init__(self, link: Link, registry: ConnectionRegistry, subscribing: Subscribing) -> None:
+        self._link, self._registry, self._subscribing = link, registry, subscribing
 
-    def change(self, connection: Connection | None, wanted: ChangeWanted) -> None:
-        """Change a connection's subscriptions, then answer; None where it is here no more.
-
-        One that leaves meanwhile may get no answer: whoever asked finds out by itself that time is over.
-        """
+    def apply(self, wanted: ChangeWanted) -> None:
+        """Change the subscriptions, then answer. If the client leaves meanwhile, the command may time out."""
+        connection = self._registry.get(wanted.connection)
         if connection is None or connection.core.state is not State.CONNECTED:
             self._answer(CommandAnswer(wanted.command, MOVED))
             return
@@ -44,8 +36,8 @@ class Changes:
         def answered(part: int, reasons: list[int]) -> None:
             found[part] = reasons
             if len(found) == parts:
-                told = tuple(reason for number in range(parts) for reason in found[number])
-                self._answer(CommandAnswer(wanted.command, DONE, told))
+                codes = tuple(reason for number in range(parts) for reason in found[number])
+                self._answer(CommandAnswer(wanted.command, DONE, codes))
 
         for part, one in enumerate(wanted.subscriptions):
             self._subscribe(connection, one, partial(answered, part))
@@ -57,7 +49,7 @@ class Changes:
     def _subscribe(
         self, connection: Connection, wanted: session_event.Subscription, answered: Answer
     ) -> None:
-        # One packet each: a subscription identifier is a whole packet's.
+        # One packet each: a subscription identifier applies to a whole packet.
         identifier = wanted.subscription_id
         properties = (
             NO_PROPERTIES if identifier is None else Properties(subscription_identifiers=(identifier,))
@@ -69,22 +61,6 @@ class Changes:
         self._subscribing.subscribe(connection, SubscribeReceived(packet), answered)
 
     def _answer(self, answer: CommandAnswer) -> None:
-        try:
-            self._appender.append(
-                self._topic,
-                command_answer.encode_value(answer),
-                command_answer.encode_key(answer),
-                [],
-                _told,
-                0,
-            )
-        except (
-            BufferError,
-            KafkaException,
-        ) as error:  # Kafka is behind: whoever asked is told that nobody answers
-            log.warning("an administrator's command is not answered: %s", error)
-
-
-def _told(error: KafkaError | None, _: Message) -> None:
-    if error is not None:
-        log.warning("an administrator's command is not answered: %s", error)
+        self._link.append(
+            Log.COMMAND_ANSWERS, command_answer.encode_key(answer), command_answer.encode_value(answer)
+        )

@@ -7,7 +7,7 @@ import pytest
 from contracts.persisted_record import Message
 from contracts.session_event import Subscription
 from coordinator.sessions.effects import Release
-from coordinator.shares.releases import returned_of
+from coordinator.sessions.releases import returned_of
 
 GROUP = "$share/g/t"
 

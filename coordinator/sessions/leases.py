@@ -1,0 +1,95 @@
+"""Follows the leases of remote edges in `tbmq.sys.edges`."""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from typing import NamedTuple
+
+from contracts.errors import RecordError
+from contracts.link.leases import EdgeRecord, decode_edge
+from coordinator.sessions.ownership import Process
+from kafkaio import Kafka, KafkaException, Message, TopicPartition
+from kafkaio.batches import Batch, last_per_key
+from kafkaio.offsets import Offsets
+from kafkaio.reader import LogReader
+
+log = logging.getLogger(__name__)
+
+_CATCH_UP = 1.0  # seconds to get the end offsets, and the same to reach them
+_UNRESPONSIVE = 1 / 3  # of a lease without a record from the edge
+
+
+class _Lease(NamedTuple):
+    boot: str
+    sequence: int
+    responsive_until: float
+
+
+class Leases:
+    """A copy that may lag; only the intake grants and ends leases. Any thread may use it."""
+
+    def __init__(self, kafka: Kafka, topic: str, partitions: int) -> None:
+        self._topic = topic
+        self._leases: dict[str, _Lease] = {}
+        self._positions = dict.fromkeys(range(partitions), 0)
+        self._changed = threading.Condition()
+        self._offsets = Offsets(kafka, committed=False, timeout=_CATCH_UP)
+        self._reader = LogReader(kafka, "leases", self._take, with_ends=True)
+
+    @property
+    def holders(self) -> set[Process]:
+        """The incarnations that hold a lease."""
+        with self._changed:
+            return {(node, lease.boot) for node, lease in self._leases.items()}
+
+    def is_responsive(self, node: str) -> bool:
+        """Whether a node holds a lease and has written to its uplink recently."""
+        lease = self._leases.get(node)
+        return lease is not None and time.monotonic() < lease.responsive_until
+
+    def start(self) -> None:
+        """Start reading."""
+        self._reader.start(TopicPartition(self._topic, number, 0) for number in self._positions)
+
+    def stop(self) -> None:
+        """Stop reading. Blocks."""
+        self._reader.stop()
+        self._offsets.close()
+
+    def catch_up(self) -> bool:
+        """Block until every lease granted before the call is known; False on timeout.
+
+        It waits for the high watermarks: a committed lease can be hidden behind an open transaction.
+        """
+        try:
+            ends = self._offsets.ends(self._topic, len(self._positions))
+        except KafkaException as error:
+            log.info("Cannot read the leases in %s: %s", self._topic, error.args[0].str())
+            return False
+        with self._changed:
+            return self._changed.wait_for(
+                lambda: all(self._positions[number] >= end for number, end in ends.items()), _CATCH_UP
+            )
+
+    def _take(self, batch: Batch) -> None:
+        with self._changed:
+            for message in last_per_key([batch.records]):
+                self._apply(message)
+            self._positions.update({number: offset for (_, number), offset in batch.positions().items()})
+            self._changed.notify_all()
+
+    def _apply(self, message: Message) -> None:
+        node, value = (message.key() or b"").decode(errors="replace"), message.value()
+        try:
+            record = EdgeRecord() if value is None else decode_edge(value)
+        except RecordError as error:
+            log.warning("Skipping record %s of %s: %s", message.offset(), self._topic, error)
+            return
+        known = self._leases.get(node)
+        if not record.lease_ms:
+            self._leases.pop(node, None)
+        elif known is None or (known.boot, known.sequence) != (record.boot, record.sequence):
+            until = time.monotonic() + record.lease_ms / 1_000 * _UNRESPONSIVE
+            self._leases[node] = _Lease(record.boot, record.sequence, until)

@@ -1,0 +1,69 @@
+"""Reads the session owners' answers and disconnect requests for this node."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+
+from contracts import session_event
+from contracts.errors import RecordError
+from contracts.session_event import Granted, Refused
+from edge.gateway.context import EdgeContext
+from edge.gateway.sessions.changes import Changes
+from edge.gateway.sessions.clients import Clients
+from kafkaio import Message
+
+log = logging.getLogger(__name__)
+
+_READ_BYTES = 64 << 10  # per loop iteration; the grant of a large session has megabytes
+
+
+class Answers:
+    """Follows the node's response and disconnect topics."""
+
+    def __init__(self, context: EdgeContext, clients: Clients, changes: Changes) -> None:
+        topics, node = context.config.topics, context.config.node
+        self._clients, self._changes, self._counters = clients, changes, context.counters
+        self._disconnects = topics.disconnects(node)
+        self._unread: deque[Message] = deque()
+        self._is_stopped = False
+        for topic in (topics.session_responses(node), self._disconnects):
+            context.control.follow(topic, self._take)
+
+    def stop(self) -> None:
+        """Ignore further records."""
+        self._is_stopped = True
+
+    def _take(self, records: list[Message]) -> None:
+        is_idle = not self._unread
+        self._unread.extend(records)
+        if is_idle:
+            self._read()
+
+    def _read(self) -> None:
+        size = 0
+        while self._unread and not self._is_stopped:
+            if size >= _READ_BYTES:
+                asyncio.get_running_loop().call_soon(self._read)
+                return
+            message = self._unread.popleft()
+            size += len(message.value() or b"")
+            try:
+                self._dispatch(message)
+            except RecordError as error:
+                self._counters.poison_records += 1
+                log.warning("Skipping record %s of %s: %s", message.offset(), message.topic(), error)
+            except Exception:
+                # A grant also handles the packets sent after CONNECT; one client must not end the reader (I10).
+                log.exception("Handling record %s of %s failed", message.offset(), message.topic())
+
+    def _dispatch(self, message: Message) -> None:
+        if message.topic() == self._disconnects:
+            self._clients.disconnect_wanted(session_event.decode_disconnect(message.value()))
+        elif isinstance(answer := session_event.decode_answer(message.value()), Granted):
+            self._clients.granted(answer)
+        elif isinstance(answer, Refused):
+            self._clients.refused(answer)
+        else:
+            self._changes.apply(answer)

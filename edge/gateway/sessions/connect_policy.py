@@ -1,0 +1,82 @@
+"""What a node decides about a CONNECT without asking the session owner."""
+
+from __future__ import annotations
+
+import logging
+import uuid
+
+from contracts.publish_record import connection_headers
+from contracts.shared_record import is_group
+from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.session_handle import SessionHandle
+from edge.gateway.context import EdgeContext
+from edge.gateway.publish.admission import is_bridge_state, will_refusal
+from edge.gateway.sessions.will_publishing import is_oversize, will_of
+from edge.mqtt.packets import Connect, Publish
+from edge.mqtt.reason_codes import ReasonCode
+
+log = logging.getLogger(__name__)
+
+
+class ConnectPolicy:
+    """Checks the client id and the will, and determines the client type and the session expiry."""
+
+    def __init__(self, context: EdgeContext) -> None:
+        config = context.config
+        self._node, self._has_store = config.node, context.has_store
+        self._types, self._longest = config.client_types, config.longest_sessions
+
+    def apply(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
+        """Set the connection's client id, headers and will. Returns its handle, or why it is rejected."""
+        will = _will(connection, packet)
+        if (reason := _refusal(connection, packet, will)) is not None:
+            return reason
+        # Authentication may have assigned an id already. [MQTT-3.1.3-6]
+        connection.client_id = packet.client_id or connection.client_id or f"auto-{uuid.uuid4().hex}"
+        connection.headers = connection_headers(connection.client_id, self._node, packet.version)
+        connection.will = will
+        if (stored := will_of(connection)) is not None and is_oversize(stored):
+            log.warning("Rejected client %r: its will's properties are too large", connection.client_id[:80])
+            return ReasonCode.PACKET_TOO_LARGE
+        return self._handle(connection, packet)
+
+    def _handle(self, connection: Connection, packet: Connect) -> SessionHandle:
+        client_id, proven = connection.client_id, connection.client_type
+        types = self._types if proven is None else self._types.proven(proven)
+        expiry = self._longest.of_connect(packet) if self._has_store and types.can_keep(client_id) else 0
+        return SessionHandle(
+            client_id,
+            types.of(client_id),
+            clean_start=packet.clean_start,
+            is_assigned=not packet.client_id,
+            expiry=expiry,
+            requested_expiry=packet.properties.session_expiry_interval,
+            max_expiry=self._longest.named,
+            is_persistent=expiry > 0,
+            warning=types.warning(client_id, expiry > 0),
+        )
+
+
+def _will(connection: Connection, packet: Connect) -> Publish | None:
+    will = packet.will
+    if will is None:
+        return None
+    if is_bridge_state(will.topic, packet.client_id) and not _may_publish(connection, will.topic):
+        return None  # Bridges set this will by default; rules that omit it must not lock them out.
+    return Publish(will.topic, will.payload, will.qos, will.retain, properties=will.properties)
+
+
+def _refusal(connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
+    if packet.properties.authentication_method is not None and connection.authentication_data is None:
+        return ReasonCode.BAD_AUTHENTICATION_METHOD  # [MQTT-4.12.0-1]
+    if is_group(packet.client_id):  # a share group's parked messages are stored under such a key
+        return ReasonCode.CLIENT_IDENTIFIER_NOT_VALID
+    if will is None:
+        return None
+    if not _may_publish(connection, will.topic):
+        return ReasonCode.NOT_AUTHORIZED
+    return None if is_bridge_state(will.topic, packet.client_id) else will_refusal(will)
+
+
+def _may_publish(connection: Connection, topic: str) -> bool:
+    return connection.permissions is None or connection.permissions.publish(topic) is not None

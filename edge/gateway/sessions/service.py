@@ -1,0 +1,43 @@
+"""The facade of the sessions package."""
+
+from __future__ import annotations
+
+from edge.gateway.connections.registry import ConnectionRegistry
+from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.persistent_sessions import PersistentSessions
+from edge.gateway.publish.pipeline import PublishPipeline
+from edge.gateway.sessions.answers import Answers
+from edge.gateway.sessions.changes import Changes
+from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.will_publishing import WillPublishing
+from edge.gateway.subscriptions.subscribing import Subscribing
+from telemetry.stall_watchdog import StallWatchdog
+
+_STOP_TIMEOUT = 5.0  # seconds for the connections' last writes to reach Kafka
+
+
+class Sessions:
+    """Pass authenticated CONNECTs and connection ends to `clients`."""
+
+    def __init__(
+        self,
+        context: EdgeContext,
+        registry: ConnectionRegistry,
+        events: SessionEvents,
+        watchdog: StallWatchdog,
+        publishing: PublishPipeline,
+        subscribing: Subscribing,
+        delivery: PersistentSessions,
+    ) -> None:
+        wills = WillPublishing(events.send, publishing.ingress.submit, watchdog.check)
+        self.clients = Clients(context, registry, events, wills, delivery)
+        self._events = events
+        self._answers = Answers(context, self.clients, Changes(context.link, registry, subscribing))
+        watchdog.on_frozen(self.clients.give_up)
+
+    async def stop(self, timeout: float = _STOP_TIMEOUT) -> None:  # noqa: ASYNC109 - it continues afterwards
+        """Disconnect all clients and pass their last events to the link, which the caller flushes."""
+        await self.clients.close(timeout)
+        self._answers.stop()
+        self._events.flush()
