@@ -23,3 +23,8 @@ def shares_group(prefix: str) -> str:
 def schedulers_group(prefix: str) -> str:
     """The schedulers of delayed messages."""
     return group_name("delayed", prefix)
+
+
+def intake_group(prefix: str) -> str:
+    """The readers of the inbox and of the edges' uplinks."""
+    return group_name("intake", prefix)
