@@ -314,8 +314,13 @@ class KafkaTopics:
             KafkaTopic(self.inbox, intake_partitions, dict(_INTAKE)),
             # Rewritten with every uplink batch, and read whole when a partition moves.
             KafkaTopic(self.edges, intake_partitions, _COMPACTED | {"segment.bytes": str(1 << 20)}),
-            KafkaTopic(self.attachments, persisted_partitions, dict(_COMPACTED)),
+            self.of_attachments(persisted_partitions),
         ]
+
+    def of_attachments(self, persisted_partitions: int) -> KafkaTopic:
+        """The topic of `attachments`. Its records are read at once or never."""
+        config = {"retention.ms": str(_HOUR_MS), "segment.bytes": str(16 << 20)}
+        return KafkaTopic(self.attachments, persisted_partitions, config)
 
     def of_node(self, node: str) -> list[KafkaTopic]:
         """The topics of one gateway; it creates them itself when it starts, before it takes a client."""

@@ -109,6 +109,8 @@ def decode(
     if headers and headers[0][0] == EVENT and headers[-1][0] != h.FILTER:
         return _decode_event(offset, client_id, headers[0][1], value)
     route = decode_route(headers)
+    if abs(route.partition) > _HIGHEST_OFFSET or abs(route.offset) > _HIGHEST_OFFSET:
+        raise RecordError(f"header {h.ID} has a number that does not fit in 64 bits")
     return Message(
         offset,
         client_id,

@@ -1,41 +1,48 @@
-"""What a key of the persisted log is owed up to now: a group's parked messages, or those of a session that ends.
-
-It blocks, so it is called in the threads of dispatchers and owners.
-"""
+"""The unacknowledged messages under one key of the persisted log: the store's, and then the rest of the log."""
 
 from __future__ import annotations
 
+import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Iterable
 
+from contracts import persisted_record
+from contracts.errors import RecordError
 from contracts.partitioner import partition_of
 from contracts.persisted_log import Backlog
-from contracts.persisted_record import Message, encode_key
-from coordinator.forwarding.loading import stored_messages
+from contracts.persisted_record import Event, Message, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
-from stores.port import Store
+from stores.port import ClientBacklog, Store
+
+log = logging.getLogger(__name__)
+
+
+def fold_backlog(key: str, stored: ClientBacklog, later: Iterable[Message | Event]) -> Backlog[Message]:
+    """Apply the records after the store's position to a stored backlog."""
+    records = []
+    for one in stored.messages:
+        try:
+            records.append(persisted_record.decode(one.offset, encode_key(key), one.value, one.headers))
+        except RecordError as error:
+            log.warning("Skipping stored message %s: %s", one.offset, error)
+    backlog: Backlog[Message] = Backlog(received=stored.received)
+    for record in (*records, *later):
+        if isinstance(record, Message):
+            backlog.add(record.offset, record)
+        else:
+            backlog.apply(record)
+    return backlog
 
 
 class Backlogs:
-    """The store, then what the log has after it."""
+    """Blocking reads, for a share group's parked messages and for those of a session that ends."""
 
-    def __init__(self, store: Store, stretches: Callable[[], OffsetRangeReader], partitions: int) -> None:
-        """Prepare to read.
-
-        Args:
-            store: What the sink writes to.
-            stretches: Makes a reader of the log, when it is first needed.
-            partitions: Of the persisted log.
-        """
-        self._store = store
-        self._make_stretches = stretches
-        self._stretches: OffsetRangeReader | None = None
-        self._is_cancelled = False
-        self._partitions = partitions
+    def __init__(self, store: Store, ranges: OffsetRangeReader, partitions: int) -> None:
+        self._store, self._ranges, self._partitions = store, ranges, partitions
         self._lock = threading.Lock()
 
     def read(self, key: str) -> list[Message]:
-        """The messages that wait, ascending by offset; what transactions have open now is waited for.
+        """The queued messages in offset order. Waits for the transactions that are open now.
 
         Raises:
             KafkaException: Kafka does not answer, or the read was cancelled.
@@ -43,30 +50,15 @@ class Backlogs:
         """
         partition = partition_of(encode_key(key), self._partitions)
         with self._lock:
-            if self._stretches is None:
-                self._stretches = self._make_stretches()
-            if self._is_cancelled:
-                self._stretches.cancel()
-            end = self._stretches.ends()[partition]
+            end = self._ranges.end(partition)
             stored = self._store.backlog(partition, key)
-            backlog = Backlog(
-                {message.offset: message for message in stored_messages(stored)}, stored.received
-            )
-            for record in self._stretches.read(partition, {key: stored.position}, end)[key]:
-                if isinstance(record, Message):
-                    backlog.add(record.offset, record)
-                else:
-                    backlog.apply(record)
-        return list(backlog.pending.values())
+            later = self._ranges.read(partition, {key: stored.position}, end)[key]
+        return list(fold_backlog(key, stored, later).pending.values())
 
     def cancel(self) -> None:
-        """Have a read that is under way fail soon; nothing is to be read any more."""
-        self._is_cancelled = True
-        if self._stretches is not None:
-            self._stretches.cancel()
+        """Make the current read and all later ones fail."""
+        self._ranges.cancel()
 
     def close(self) -> None:
-        """End, when nothing is being read."""
-        if self._stretches is not None:
-            self._stretches.stop()
-            self._stretches = None
+        """Disconnect. No read may be in progress."""
+        self._ranges.stop()

@@ -1,106 +1,69 @@
-"""What a client that comes back is owed: the store, then what the log has after it, then this gateway's tail.
-
-Nothing is waited for but Kafka and the store themselves: how far the sink is does not matter (docs/adr/0008).
-"""
+"""Loads the backlogs of attached clients: the store, then the log up to the cursor. It never waits for the sink."""
 
 from __future__ import annotations
 
 import asyncio
-import logging
-from collections.abc import Collection
+from collections.abc import Callable, Mapping
 
-from contracts import persisted_record
-from contracts.errors import RecordError
+from contracts.persisted_log import Backlog
 from contracts.persisted_record import Message
-from coordinator.forwarding.batches import RetriedBatches
+from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.backlogs import fold_backlog
+from coordinator.forwarding.cursor import Cursor
 from coordinator.forwarding.ranges import OffsetRangeReader
-from coordinator.forwarding.tail import PersistedTail
-from edge.gateway.delivery.devices.feed import Feed
 from kafkaio import KafkaException
+from kafkaio.retried_batches import RetriedBatches
 from stores.errors import StoreUnavailableError
 from stores.port import ClientBacklog, Store
 
-log = logging.getLogger(__name__)
-
-_ROUND = 256  # feeds in one round: the first of many that come at once need not wait for the last
+_BATCH = 256  # clients; the first of a reconnect storm need not wait for the last
 
 
-Wanted = tuple[Feed, Collection[int] | None]
-"""A feed to load, and what it had sent before, as `Feed.loaded` wants it."""
+class BacklogLoader:
+    """For one partition. Clients that attach together share one read of the log."""
 
+    def __init__(
+        self, cursor: Cursor, store: Store, ranges: OffsetRangeReader, loaded: Callable[[Attachment], None]
+    ) -> None:
+        self._cursor, self._store, self._ranges, self._loaded = cursor, store, ranges, loaded
+        self._batches: RetriedBatches[Attachment] = RetriedBatches(
+            self._load,
+            lambda one: not one.is_closed,
+            (StoreUnavailableError, KafkaException),
+            "the backlogs of %d clients",
+            _BATCH,
+        )
 
-class Loading:
-    """Loads feeds in rounds: all that have gathered while the last round was under way share one look at the log."""
-
-    def __init__(self, store: Store, tail: PersistedTail, stretches: OffsetRangeReader) -> None:
-        self._store = store
-        self._tail = tail
-        self._stretches = stretches
-        self._loop = asyncio.get_running_loop()
-        self._rounds: RetriedBatches[Wanted] = RetriedBatches(
-            self._load, lambda one: not one[0].is_over, (StoreUnavailableError, KafkaException),
-            "what %d clients are owed", _ROUND,
-        )  # fmt: skip
-
-    def load(self, feed: Feed, sent: Collection[int] | None = ()) -> None:
-        """Load a feed, however long that takes; it begins to deliver then.
-
-        Args:
-            feed: Whose.
-            sent: As `Feed.loaded` wants it.
-        """
-        self._rounds.add((feed, sent))
+    def load(self, attachment: Attachment) -> None:
+        """Load an attachment, retrying until it is closed."""
+        self._batches.add(attachment)
 
     def stop(self) -> None:
-        """Give up what is being loaded."""
-        self._rounds.stop()
+        """Cancel all loads."""
+        self._batches.stop()
 
-    async def _load(self, wanted: list[Wanted]) -> None:
-        # All that earlier connections wrote stands before these ends; the tail brings what comes behind them.
-        ends = await self._loop.run_in_executor(self._stretches.thread, self._stretches.ends)
-        for partition in {feed.partition for feed, _ in wanted}:
-            await self._reached(partition, ends[partition])
-        tail_begins = {
-            feed.partition: self._tail.subscribe(feed.client_id, feed.partition, feed)
-            for feed, _ in wanted
-            if not feed.is_over
+    async def _load(self, attachments: list[Attachment]) -> None:
+        loop, partition, thread = asyncio.get_running_loop(), self._cursor.partition, self._ranges.thread
+        # The acknowledgements of earlier connections precede this offset (I5).
+        await self._cursor.reach(await loop.run_in_executor(thread, self._ranges.end, partition))
+        end = self._cursor.position
+        for attachment in attachments:
+            attachment.follow()
+        clients = {one.client_id for one in attachments if not one.is_closed}
+        reads = (asyncio.to_thread(self._store.backlog, partition, client_id) for client_id in clients)
+        stored = dict(zip(clients, await asyncio.gather(*reads), strict=True))
+        backlogs = await loop.run_in_executor(thread, self._complete, stored, end)
+        for attachment in attachments:
+            if not attachment.is_closed:
+                position = stored[attachment.client_id].position
+                attachment.loaded(
+                    backlogs[attachment.client_id], max(end, position.next_offset if position else 0)
+                )
+                self._loaded(attachment)
+
+    def _complete(self, stored: Mapping[str, ClientBacklog], end: int) -> dict[str, Backlog[Message]]:
+        starts = {client_id: backlog.position for client_id, backlog in stored.items()}
+        later = self._ranges.read(self._cursor.partition, starts, end)
+        return {
+            client_id: fold_backlog(client_id, stored[client_id], later[client_id]) for client_id in stored
         }
-        for partition, tail_begin in tail_begins.items():
-            await self._load_partition(
-                partition, tail_begin, [o for o in wanted if o[0].partition == partition]
-            )
-
-    async def _load_partition(self, partition: int, tail_begins: int, wanted: list[Wanted]) -> None:
-        backlogs = await asyncio.gather(
-            *(asyncio.to_thread(self._store.backlog, partition, feed.client_id) for feed, _ in wanted)
-        )
-        positions = {
-            feed.client_id: backlog.position for (feed, _), backlog in zip(wanted, backlogs, strict=True)
-        }
-        later = await self._loop.run_in_executor(
-            self._stretches.thread, self._stretches.read, partition, positions, tail_begins
-        )
-        for (feed, sent), backlog in zip(wanted, backlogs, strict=True):
-            if not feed.is_over:
-                feed.loaded(stored_messages(backlog), backlog.received, later[feed.client_id], sent)
-
-    async def _reached(self, partition: int, end: int) -> None:
-        reached = asyncio.Event()
-        self._tail.when_reached({partition: end}, reached.set)
-        await reached.wait()
-
-
-def stored_messages(backlog: ClientBacklog) -> list[Message]:
-    """The messages that the store has; what nobody can read is passed over."""
-    messages = []
-    for stored in backlog.messages:
-        try:
-            record = persisted_record.decode(stored.offset, b"-", stored.value, stored.headers)
-        except (
-            RecordError
-        ) as error:  # The sink takes none that it cannot read; this is of another version, or damage.
-            log.warning("stored message %s is skipped: %s", stored.offset, error)
-            continue
-        if isinstance(record, Message):
-            messages.append(record)
-    return messages

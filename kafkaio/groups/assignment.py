@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
@@ -46,8 +46,8 @@ class _Slot(Generic[State]):
     writer: _Writer
     generation: int
     cancelled: threading.Event = field(default_factory=threading.Event)
-    loading: Future[tuple[State, Producer]] | None = None
-    loaded: tuple[State, Producer] | None = None
+    loading: Future[tuple[State, Producer | None]] | None = None
+    loaded: tuple[State, Producer | None] | None = None
     is_fetching: bool = False
     failed_loads: int = 0
 
@@ -57,6 +57,7 @@ class Assignment(Generic[State]):
 
     def __init__(self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls) -> None:
         self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
+        self._writer_id: Callable[[int], str] = spec.transactional_id or str
         self._slots: dict[int, _Slot[State]] = {}
         self._writers: dict[str, _Writer] = {}
         self._pool = ThreadPoolExecutor(_LOADERS, f"{spec.name} loader")
@@ -74,7 +75,7 @@ class Assignment(Generic[State]):
     def add(self, partitions: Iterable[int]) -> None:
         """Take on partitions; `advance` starts loading them."""
         for number in partitions:
-            writer = self._writers.setdefault(self._spec.transactional_id(number), _Writer())
+            writer = self._writers.setdefault(self._writer_id(number), _Writer())
             self._slots[number] = _Slot(writer, writer.generation)
 
     def remove(self, partitions: Iterable[int]) -> None:
@@ -85,8 +86,8 @@ class Assignment(Generic[State]):
 
     def reload(self, partitions: Iterable[int]) -> None:
         """Discard the state and producers of these partitions, and of all that share a producer with them."""
-        ids = set(map(self._spec.transactional_id, partitions))
-        affected = [number for number in self._slots if self._spec.transactional_id(number) in ids]
+        ids = set(map(self._writer_id, partitions))
+        affected = [number for number in self._slots if self._writer_id(number) in ids]
         for number in affected:
             self._discard(number)
         self.add(affected)
@@ -99,7 +100,11 @@ class Assignment(Generic[State]):
         return GroupBatch(
             self.states,
             {n: found[n] for n, slot in self._slots.items() if slot.is_fetching and n in found},
-            {n: slot.loaded[1] for n, slot in self._slots.items() if slot.loaded},
+            {
+                n: slot.loaded[1]
+                for n, slot in self._slots.items()
+                if slot.loaded and slot.loaded[1] is not None
+            },
             self._consumer.consumer_group_metadata(),
             self._spec.kafka,
         )
@@ -156,16 +161,18 @@ class Assignment(Generic[State]):
 
     # loader threads
 
-    def _load(self, number: int, slot: _Slot[State], backoff: float) -> tuple[State, Producer]:
+    def _load(self, number: int, slot: _Slot[State], backoff: float) -> tuple[State, Producer | None]:
         spec, is_cancelled = self._spec, slot.cancelled.is_set
         slot.cancelled.wait(backoff)
         began_at = time.monotonic()
         with ExitStack() as stack:
             # Not the member's consumer: a call on it would block its polls. This one connects during the fencing.
-            lookup = stack.enter_context(closing(new_consumer(spec.kafka, {"group.id": spec.group})))
+            lookup = None
+            if spec.commits_offsets:
+                lookup = stack.enter_context(closing(new_consumer(spec.kafka, {"group.id": spec.group})))
             producer = self._fence(number, slot)
             committed = TopicPartition(spec.topic, number)
-            if spec.commits_offsets and not is_cancelled():
+            if lookup is not None and not is_cancelled():
                 # This also waits for a transaction that the previous owner has open under another id.
                 [committed] = committed_offsets(lookup, spec.topic, [number])
             offsets = stack.enter_context(Offsets(spec.kafka, committed=False, is_cancelled=is_cancelled))
@@ -177,8 +184,10 @@ class Assignment(Generic[State]):
         )
         return state, producer
 
-    def _fence(self, number: int, slot: _Slot[State]) -> Producer:
+    def _fence(self, number: int, slot: _Slot[State]) -> Producer | None:
         spec, writer = self._spec, slot.writer
+        if spec.transactional_id is None:
+            return None
         with writer.lock:
             if slot.cancelled.is_set():
                 raise CancelledError

@@ -31,8 +31,8 @@ class GroupSpec:
     topic: str
     client_id: str
     session_timeout_ms: int
-    transactional_id: Callable[[int], str]
-    """By partition. Partitions with the same id share a producer."""
+    transactional_id: Callable[[int], str] | None
+    """By partition. Partitions with the same id share a producer. None for a role that needs no fencing."""
     transaction_timeout_ms: int = 10_000
     commits_offsets: bool = True
     """Whether every transaction carries the group's offsets; otherwise only the transactional id fences."""
@@ -53,7 +53,7 @@ State = TypeVar("State", bound=PartitionState)
 
 @dataclass(frozen=True)
 class Takeover:
-    """A partition to load. Its previous owner can no longer commit."""
+    """A partition to load. If the role is transactional, its previous owner can no longer commit."""
 
     partition: int
     committed: TopicPartition

@@ -22,11 +22,12 @@ from contracts.shared_record import RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.returning import SharedRecord
-from edge.gateway.monitoring.tracing.tracer import Tracer
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import Overlaps, together
 from edge.gateway.subscriptions.retained.order import LiveOrder
+from edge.gateway.tracing.tracer import Tracer
+from edge.gateway.tracing.tracing import Tracing
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
@@ -42,10 +43,16 @@ class Fanout:
     """Takes batches of the node's downlink."""
 
     def __init__(
-        self, local: LocalSubscriptions[Connection], marks: DeduplicationOffsets, counters: Counters,
-        probe_answered: Callable[[ProbeAnswer], None], connected: Callable[[str], Connection | None],
-        give_back: Callable[[SharedRecord], None], order: LiveOrder[Connection],
-    ) -> None:  # fmt: skip
+        self,
+        local: LocalSubscriptions[Connection],
+        marks: DeduplicationOffsets,
+        counters: Counters,
+        probe_answered: Callable[[ProbeAnswer], None],
+        connected: Callable[[str], Connection | None],
+        give_back: Callable[[SharedRecord], None],
+        order: LiveOrder[Connection],
+        tracing: Tracing,
+    ) -> None:
         """Prepare to deliver.
 
         Args:
@@ -66,12 +73,12 @@ class Fanout:
         self._counters = counters
         self._probe_answered = probe_answered
         self._loop = asyncio.get_running_loop()
-        self.tracer: Tracer | None = None
-        """There while a trace is on."""
+        self._tracer: Tracer | None = None
+        self._tracing = tracing
 
     def take(self, batch: list[Message]) -> None:
         """Deliver a batch, in order."""
-        tracer = self.tracer
+        tracer = self._tracer = self._tracing.active
         for message in batch:
             if tracer is not None:
                 tracer.taking(message)
@@ -80,9 +87,12 @@ class Fanout:
             except (RecordError, LocalProtocolError) as error:  # or no MQTT packet can be made of it
                 self._counters.poison_records += 1
                 log.warning(
-                    "downlink record %s:%s is skipped: %s", message.partition(), message.offset(), error,
+                    "downlink record %s:%s is skipped: %s",
+                    message.partition(),
+                    message.offset(),
+                    error,
                     extra={"partition": message.partition(), "offset": message.offset()},
-                )  # fmt: skip
+                )
 
     def _take(self, value: bytes | None, headers: Sequence[tuple[str, bytes | None]]) -> None:
         if probe_record.is_answer(headers):
@@ -178,13 +188,13 @@ class Fanout:
             return  # It comes by the persisted log.
         if not qos and connection.is_slow:
             self._counters.dropped_slow += 1
-            if self.tracer is not None:
-                self.tracer.passed_over(connection, "slow")
+            if self._tracer is not None:
+                self._tracer.passed_over(connection, "slow")
             return
         if not qos and connection.outflow is not None and not connection.outflow.take():
             self._counters.dropped_over_rate += 1
-            if self.tracer is not None:
-                self.tracer.passed_over(connection, "rate")
+            if self._tracer is not None:
+                self._tracer.passed_over(connection, "rate")
             return
         retain = record.retain and subscription.retain_as_published  # [MQTT-3.3.1-12], [MQTT-3.3.1-13]
         identifier = subscription.subscription_id
@@ -192,8 +202,8 @@ class Fanout:
             ids = (identifier, *ids)
         now = None if outgoing.expires_at is None else self._loop.time()
         outcome = connection.core.deliver(outgoing, qos, retain, ids, now)
-        if self.tracer is not None:
-            self.tracer.delivered(connection, outgoing, qos, outcome)
+        if self._tracer is not None:
+            self._tracer.delivered(connection, outgoing, qos, outcome)
         if outcome is DeliveryOutcome.SENT or outcome is DeliveryOutcome.QUEUED:
             self._counters.deliveries += 1
             connection.changed()
@@ -205,7 +215,8 @@ class Fanout:
             # A gap would break the session's promise silently; the session ends with its connection, so end it.
             self._counters.disconnected_slow += 1
             log.warning(
-                "client %s is disconnected: too many messages wait for it", connection.client_id,
+                "client %s is disconnected: too many messages wait for it",
+                connection.client_id,
                 extra={"client": connection.client_id},
-            )  # fmt: skip
+            )
             connection.disconnect_soon(ReasonCode.QUOTA_EXCEEDED)

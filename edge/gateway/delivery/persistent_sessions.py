@@ -1,79 +1,69 @@
-"""Connections as their sessions see them: what begins with a grant, who feeds it, and what the end takes along."""
+"""Resumes a granted session before CONNACK, and passes a connection's delivery events to its feed."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
-from contracts.session_event import APPLICATION, Granted
+from contracts.link.port import Link
+from contracts.link.publishing import RecoverExchanges
+from contracts.session_event import APPLICATION, Granted, InboundExchange
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
-from edge.gateway.delivery.devices.devices import Persistence
+from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.returning import Returning
-from edge.gateway.sessions.flows import inherited_flows
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
-from edge.mqtt.inflight import Session
+from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
 
 
 class PersistentSessions:
-    """Puts together what a connection needs of the parts that outlive it."""
+    """The interface between sessions and delivery. A connection may close between any two steps of `resume`."""
 
     def __init__(
-        self, subscribing: Subscribing, persistence: Persistence | None, applications: Applications,
-        returning: Returning, limits: ServerLimits,
-    ) -> None:  # fmt: skip
-        """Args: `persistence` is None where sessions end with their connection."""
-        self._subscribing = subscribing
-        self._persistence = persistence
-        self._applications = applications
-        self._returning = returning
-        self._limits = limits
+        self,
+        link: Link,
+        subscribing: Subscribing,
+        devices: Devices | None,
+        applications: Applications,
+        returning: Returning,
+        limits: ServerLimits,
+    ) -> None:
+        """Args: `devices` is None if the cluster has no store."""
+        self._link, self._subscribing, self._returning, self._limits = link, subscribing, returning, limits
+        self._devices, self._applications = devices, applications
 
     def resume(
         self, connection: Connection, granted: Granted, accept: Callable[[Session | None], None]
     ) -> None:
-        """Make ready what a granted client's session has; then call back, at once or later, with its flows."""
-
-        def is_there() -> bool:
-            return connection.core.state is not State.CLOSED
-
-        persistence = self._persistence
-        if persistence is None or connection.handle is None or not connection.handle.is_persistent:
-            flows = inherited_flows(granted, self._limits)
-            self._subscribing.resume(connection, granted, lambda: accept(flows))
+        """Restore a session, then call back, now or later, with its inbound QoS 2 state."""
+        devices, handle = self._devices, connection.handle
+        if devices is None or handle is None or not handle.is_persistent:
+            self._subscribing.resume(connection, granted, partial(accept, self._inbound(granted.inbound)))
             return
 
-        def ready(settled: Granted, attach: Callable[[], None]) -> None:
-            if not is_there():
+        def recovered(exchanges: Sequence[InboundExchange]) -> None:
+            if not _is_open(connection):
                 return
-            connection.is_kept = True
+            ready = partial(accept, self._inbound(exchanges))
+            if handle.client_type == APPLICATION:
+                self._applications.resume(
+                    connection, granted, partial(self._resume_application, connection, granted, ready)
+                )
+            else:
+                self._resume_device(devices, connection, granted, ready)
 
-            def resumed() -> None:
-                if is_there():
-                    # Attached first: what the client sent behind its CONNECT may already end the connection again.
-                    attach()
-                    accept(inherited_flows(settled, self._limits))
-
-            self._subscribing.resume(connection, settled, resumed)
-
-        def device_ready(settled: Granted) -> None:
-            sent = None if settled.is_sent_unknown else settled.sent
-            ready(settled, lambda: persistence.attach(connection, sent))
-
-        def application_ready(settled: Granted) -> None:
-            def begin(start: Start) -> None:
-                ready(settled, lambda: self._applications.attach(connection, start))
-
-            self._applications.resume(connection, settled, begin)
-
-        is_application = connection.handle.client_type == APPLICATION
-        persistence.resume(granted, is_there, application_ready if is_application else device_ready)
+        if all(exchange.state == "confirmed" for exchange in granted.inbound):
+            recovered(granted.inbound)
+        else:
+            query = RecoverExchanges(granted.client_id, granted.inbound)
+            self._link.ask(query, lambda answer: recovered(answer.exchanges))
 
     def leave(self, connection: Connection, is_kept: bool, done: Callable[[], None]) -> None:
-        """Serve a connection's subscriptions no more; end them unless its session keeps them, then call back."""
+        """Stop serving a connection's subscriptions, remove them unless the session persists, and call back."""
 
         def left() -> None:
             if not is_kept:
@@ -83,34 +73,75 @@ class PersistentSessions:
         self._subscribing.leave(connection, is_kept, left)
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> Sequence[int] | None:
-        """Deliver nothing more to a kept session's connection, and call back when Kafka has all acknowledgements.
+        """Stop a connection's feed, and call back when its acknowledgements are written.
 
         Returns:
-            The offsets of what was sent and not acknowledged; None where nothing was delivered yet.
+            The offsets that were sent and not acknowledged; None if the session's earlier list still applies.
         """
-        feeding = self._feeding(connection)
-        if feeding is None:
+        feeds = self._feeds(connection)
+        if feeds is None:
             settled()
             return None
-        return feeding.detach(connection, settled)
+        return feeds.detach(connection, settled)
 
     def completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """A delivery is over, whether it was fed or not."""
-        if (feeding := self._feeding(connection)) is not None:
-            feeding.completed(connection, event)
+        """Handle the end of any delivery."""
+        if (feeds := self._feeds(connection)) is not None:
+            feeds.completed(connection, event)
 
     def received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """PUBREC came for what was fed."""
-        if (feeding := self._feeding(connection)) is not None:
-            feeding.received(connection, event)
+        """Handle PUBREC."""
+        if (feeds := self._feeds(connection)) is not None:
+            feeds.received(connection, event)
 
     def wake(self, connection: Connection) -> None:
-        """A connection that was held to its rate may be sent more."""
-        if connection.is_kept and (feeding := self._feeding(connection)) is not None:
-            feeding.pump(connection)
+        """Continue after a rate limit."""
+        if connection.is_kept and (feeds := self._feeds(connection)) is not None:
+            feeds.pump(connection)
 
-    def _feeding(self, connection: Connection) -> Persistence | Applications | None:
-        """What delivers to a client whose session outlives its connection."""
+    def _resume_device(
+        self, devices: Devices, connection: Connection, granted: Granted, accept: Callable[[], None]
+    ) -> None:
+        def attach() -> None:
+            # Before CONNACK, because pipelined packets may end the connection at once.
+            devices.attach(connection, None if granted.is_sent_unknown else granted.sent)
+            accept()
+
+        devices.open(connection)
+        then = partial(devices.when_confirmed, connection, attach) if granted.session_present else attach
+        self._resume_subscriptions(connection, granted, then)
+
+    def _resume_application(
+        self, connection: Connection, granted: Granted, accept: Callable[[], None], start: Start
+    ) -> None:
+        def attach() -> None:
+            self._applications.attach(connection, start)
+            accept()
+
+        self._resume_subscriptions(connection, granted, attach)
+
+    def _resume_subscriptions(
+        self, connection: Connection, granted: Granted, then: Callable[[], None]
+    ) -> None:
+        if _is_open(connection):
+            connection.is_kept = True
+            self._subscribing.resume(connection, granted, lambda: then() if _is_open(connection) else None)
+
+    def _inbound(self, exchanges: Sequence[InboundExchange]) -> Session | None:
+        """The core's state for the confirmed exchanges. The client repeats the PUBLISH of any other."""
+        confirmed = [exchange for exchange in exchanges if exchange.state == "confirmed"]
+        if not confirmed:
+            return None
+        session = Session(self._limits.maximum_queued, self._limits.maximum_queued_bytes)
+        for exchange in confirmed:
+            session.inbound.put(exchange.packet_id, Inbound.QOS_2_CONFIRMED)
+        return session
+
+    def _feeds(self, connection: Connection) -> Devices | Applications | None:
         if connection.handle is not None and connection.handle.client_type == APPLICATION:
             return self._applications
-        return self._persistence
+        return self._devices
+
+
+def _is_open(connection: Connection) -> bool:
+    return connection.core.state is not State.CLOSED

@@ -15,8 +15,8 @@ from contracts.persisted_record import Message, packet_id
 from contracts.retained_record import is_copy
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
-from edge.gateway.delivery.newest import Newest
 from edge.gateway.connections.outgoing import outgoing_message
+from edge.gateway.delivery.newest import Newest
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.subscriptions.local import FindSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import together
@@ -27,7 +27,7 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_LEFT = Subscription(2)
+_UNSUBSCRIBED = Subscription(2)
 """For a filter that the client has unsubscribed from since."""
 _UNKNOWN = "-"  # stands for the topic of a message of which nothing is left but that it was received
 
@@ -74,32 +74,35 @@ class Sender:
         """Go on with a message whose PUBREC came on an earlier connection; ask `can_send` first."""
         self.connection.core.resume_release(packet_id(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
-    def go_on(self, packet_id: int) -> None:
+    def send_pubrel(self, packet_id: int) -> None:
         """Send PUBREL: that PUBREC came can get lost no more (I5)."""
         self.connection.core.release_delivery(packet_id)
         self.connection.changed()
 
-    def send(self, message: Message, *, dup: bool, is_owed: bool = False) -> bool:
+    def send(self, message: Message, *, dup: bool, was_sent: bool = False) -> bool:
         """Send a message; ask `can_send` first.
 
         Args:
             message: The message.
             dup: Whether it may have been sent before.
-            is_owed: Whether it certainly was, and not acknowledged. Then it is sent again, whatever the client has
+            was_sent: Whether it certainly was, and not acknowledged. Then it is sent again, whatever the client has
                 unsubscribed from or subscribed to anew since [MQTT-3.10.4-3].
 
         Returns:
             Whether an answer of the client will come; if not, the message is done with.
         """
         try:
-            outcome = self._try_to_send(message, dup, is_owed)
+            outcome = self._try_to_send(message, dup, was_sent)
         except (RecordError, LocalProtocolError) as error:  # or no MQTT packet can be made of it
             self._counters.poison_records += 1
             place = f"{message.source_partition}:{message.source_offset}"
             log.warning(
-                "record %s:%s is skipped: %s", self._log_name, message.offset, error,
+                "record %s:%s is skipped: %s",
+                self._log_name,
+                message.offset,
+                error,
                 extra={"client": self.client_id, "topic": message.topic, "message_id": place},
-            )  # fmt: skip
+            )
             return False
         if self.connection.tracer is not None and outcome is not None:
             self.connection.tracer.sent(self.connection, message, outcome, dup)
@@ -112,7 +115,7 @@ class Sender:
             self._counters.dropped_expired += 1
         return False
 
-    def _try_to_send(self, message: Message, dup: bool, is_owed: bool) -> DeliveryOutcome | None:
+    def _try_to_send(self, message: Message, dup: bool, was_sent: bool) -> DeliveryOutcome | None:
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         topic = None if is_copy(message.source_partition) else message.topic
         matching = self._find(topic, message.filter)
@@ -120,21 +123,21 @@ class Sender:
             matching = self._resumption.applicable(message.offset, matching)
         if not matching and is_group(message.filter):
             # It would be lost to its group if it were dropped here: that has left it to us.
-            matching = {message.filter: _LEFT}
-        if not matching and not is_owed:
+            matching = {message.filter: _UNSUBSCRIBED}
+        if not matching and not was_sent:
             return None
         record = publish_record.decode(message.topic.encode(), message.value, message.headers)
         is_own = record.client_id == self.client_id
         place = message.source_partition, message.source_offset
         found = together(matching.values(), *place, is_own=is_own)
-        if found is None and is_owed:
-            found = together((_LEFT,), *place, is_own=False)
+        if found is None and was_sent:
+            found = together((_UNSUBSCRIBED,), *place, is_own=False)
         if found is None:
             return None
-        qos = min(record.qos, found.subscription.qos) or (record.qos if is_owed else 0)
+        qos = min(record.qos, found.subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
             return None  # That came by the node's downlink.
-        if not (dup or is_owed) and self._newest.is_behind(message, matching, retain=record.retain):
+        if not (dup or was_sent) and self._newest.is_behind(message, matching, retain=record.retain):
             return None
         now = self._loop.time()
         return self.connection.core.deliver_as(

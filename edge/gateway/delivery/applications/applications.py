@@ -1,17 +1,18 @@
-"""Delivery to persistent applications put together: what the gateway makes once and calls."""
+"""Starts and ends delivery to persistent APPLICATIONs."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 
 from contracts.application_progress import Progress
-from contracts.kafka_topics import KafkaTopics
-from contracts.session_event import ApplicationProgress, Granted, SessionEvent
-from coordinator.sessions.application_topics import ApplicationTopics
+from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from contracts.session_event import ApplicationProgress, Granted
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.readers import Readers
 from edge.gateway.delivery.applications.reporting import Reporting
@@ -21,122 +22,94 @@ from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.mqtt.states import State
-from kafkaio import Kafka, KafkaException
-from kafkaio.appender import Durable
-from kafkaio.errors import KafkaNotReadyError
-from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.1, 5.0  # seconds between attempts while Kafka does not answer
+_FIRST_BACKOFF, _MAX_BACKOFF = 0.1, 5.0  # seconds
 
 
 class Applications(Feeds[ApplicationFeed]):
-    """The feeds of this gateway's persistent applications."""
+    """Opens no Kafka connection before the first APPLICATION connects."""
 
     def __init__(
-        self, kafka: Kafka, topics: KafkaTopics, properties: Mapping[str, str], bounds: Bounds, counters: Counters,
-        local: LocalSubscriptions[Connection], marks: DeduplicationOffsets,
-        tell: Callable[[str, SessionEvent, Durable | None], None],
-    ) -> None:  # fmt: skip
-        """Prepare to deliver; nothing is begun before the first application comes.
-
-        Args:
-            kafka: Bootstrap servers.
-            topics: The names of the Kafka topics.
-            properties: Settings of applications' topics.
-            bounds: For each application.
-            counters: The gateway's.
-            local: Who holds which filter here.
-            marks: What has been seen of `tbmq.msg.all`.
-            tell: Appends a session's event for its owner.
-        """
+        self,
+        context: EdgeContext,
+        local: LocalSubscriptions[Connection],
+        marks: DeduplicationOffsets,
+        events: SessionEvents,
+    ) -> None:
         super().__init__()
-        self._names = topics
-        self._bounds = bounds
-        self._counters = counters
-        self._local = local
-        self._marks = marks
-        self._tell = tell
-        self._topics = ApplicationTopics(kafka, topics, properties)
-        self._readers = Readers(kafka)
-        self._reporting = Reporting(tell)
-        self._tasks: set[asyncio.Task[None]] = set()
+        config = context.config
+        self._link, self._counters, self._topics = context.link, context.counters, config.topics
+        self._local, self._marks, self._events = local, marks, events
+        self._bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)
+        self._readers = Readers(config.connection, is_remote=context.link.is_remote)
+        self._reporting = Reporting(events.send)
+        self._loop = asyncio.get_running_loop()
 
-    def stop(self) -> None:
+    async def stop(self) -> None:
         """Stop reading."""
-        for task in self._tasks:
-            task.cancel()
-        self._topics.stop()
-        self._readers.stop()
+        await self._readers.stop()
 
-    def resume(self, connection: Connection, granted: Granted, ready: Callable[[Start], None]) -> None:
-        """Find out where a client that was granted its session is to begin; then call back, however long it takes."""
-        task = asyncio.get_running_loop().create_task(self._resume(connection, granted, ready))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+    def resume(
+        self,
+        connection: Connection,
+        granted: Granted,
+        ready: Callable[[Start], None],
+        backoff: float = _FIRST_BACKOFF,
+    ) -> None:
+        """Call back with a client's start in its topic. Retries for as long as the connection is open."""
+        client_id = granted.client_id
+
+        def opened(answer: ApplicationTopicOpened) -> None:
+            if connection.core.state is State.CLOSED:
+                return
+            if answer.error is None:
+                ready(self._start(granted, answer.end))
+                return
+            topic = self._topics.application(client_id)
+            log.warning("Cannot open %s; retrying: %s", topic, answer.error, extra={"client": client_id})
+            self._loop.call_later(
+                backoff, self.resume, connection, granted, ready, min(2 * backoff, _MAX_BACKOFF)
+            )
+
+        if connection.core.state is not State.CLOSED:
+            self._link.ask(OpenApplicationTopic(client_id, is_new=granted.application is None), opened)
 
     def attach(self, connection: Connection, start: Start) -> None:
-        """Deliver to a client that is just being let in; its subscriptions are in place."""
-        find = partial(self._local.counting, connection)
-        topic = self._names.application(connection.client_id)
+        """Start delivering, just before CONNACK."""
+        topic = self._topics.application(connection.client_id)
         resumption = Resumption(self._local, connection, start.replay_end)
-        sender = Sender(connection, topic, self._counters, find, resumption)
-        assert connection.handle is not None  # noqa: S101 - it was granted
+        sender = Sender(
+            connection, topic, self._counters, partial(self._local.counting, connection), resumption
+        )
+        hold = partial(self._readers.hold, topic)
         feed = self._feeds[connection] = ApplicationFeed(
-            sender, connection.handle.id, start, self._bounds, self._counters, self._marks.see,
-            self._reporting, lambda is_held: self._readers.hold(topic, is_held),
-        )  # fmt: skip
+            sender, connection.id, start, self._bounds, self._counters, self._marks.see, self._reporting, hold
+        )
         self._readers.begin(topic, start.progress.floor, feed)
-        asyncio.get_running_loop().call_soon(feed.pump)  # when it has been let in
+        self._loop.call_soon(feed.pump)  # after CONNACK
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> list[int] | None:
-        """Deliver no more, and call back when all acknowledgements are on their way to the owner, before all else.
-
-        Returns:
-            The offsets that were sent and not acknowledged; None where the client was not to be delivered to yet.
-        """
+        """Stop delivering and report the final progress. Returns the unacknowledged offsets, if delivery began."""
         feed = self._feeds.pop(connection, None)
         sent = None
         if feed is not None:
-            self._readers.end(self._names.application(feed.client_id))
+            self._readers.end(self._topics.application(feed.client_id))
             sent = feed.end()
             self._reporting.settle(feed)
-        settled()
+        settled()  # the connection's end follows the progress in the same log
         return sent
 
-    async def _resume(self, connection: Connection, granted: Granted, ready: Callable[[Start], None]) -> None:
-        pause = _FIRST_PAUSE
-        while not _is_over(connection):
-            try:
-                end = await self._topics.end(granted.client_id, is_new=granted.application is None)
-            except (KafkaException, KafkaNotReadyError) as error:
-                log.warning(
-                    "the topic of %r is not to be had yet: %s", granted.client_id[:80], error,
-                    extra={"client": granted.client_id},
-                )  # fmt: skip
-                await asyncio.sleep(pause)
-                pause = min(2 * pause, _LONGEST_PAUSE)
-                continue
-            if not _is_over(connection):  # else `ended` is the connection's last word
-                ready(self._start(granted, end))
-            return
-
     def _start(self, granted: Granted, end: int) -> Start:
-        sent = None if granted.is_sent_unknown else granted.sent
-        progress = granted.application
+        progress, client_id = granted.application, granted.client_id
         if progress is not None and progress.floor <= end:
-            return Start(progress, end, sent)
-        # What stands there is of an earlier session. Or the topic was removed by hand, and all of it is new.
-        fresh = Progress(end if progress is None else 0)
+            return Start(progress, end, None if granted.is_sent_unknown else granted.sent)
         if progress is not None:
+            topic = self._topics.application(client_id)
             log.warning(
-                "the topic of %r ends before its client's place: it is read anew", granted.client_id[:80],
-                extra={"client": granted.client_id},
-            )  # fmt: skip
-        self._tell(granted.client_id, ApplicationProgress(granted.connection, fresh), None)
-        return Start(fresh, end)
-
-
-def _is_over(connection: Connection) -> bool:
-    return connection.core.state is State.CLOSED
+                "%s was recreated or truncated; reading it from the start", topic, extra={"client": client_id}
+            )
+        initial = Progress(end if progress is None else 0)  # a new session skips an earlier one's records
+        self._events.send(client_id, ApplicationProgress(granted.connection, initial))
+        return Start(initial, end)

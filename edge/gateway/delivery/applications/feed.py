@@ -57,9 +57,16 @@ class ApplicationFeed:
     """From the topic to one connection; made anew for each connection of a session."""
 
     def __init__(
-        self, sender: Sender, connection_id: str, start: Start, bounds: Bounds, counters: Counters,
-        see: Callable[[int, int], None], reporting: Reporting, hold: Callable[[bool], None],
-    ) -> None:  # fmt: skip
+        self,
+        sender: Sender,
+        connection_id: str,
+        start: Start,
+        bounds: Bounds,
+        counters: Counters,
+        see: Callable[[int, int], None],
+        reporting: Reporting,
+        hold: Callable[[bool], None],
+    ) -> None:
         """Prepare to deliver.
 
         Args:
@@ -86,8 +93,8 @@ class ApplicationFeed:
         self._releases = deque(self.reading.received_offsets)
         self._unsent: deque[Message] = deque()
         self._bytes = 0
-        self._under_way: set[int] = set()
-        self._repeated = set(start.sent or ())
+        self._in_flight: set[int] = set()
+        self._sent_before = set(start.sent or ())
         self._is_guessed = (
             start.sent is None
         )  # whether `_repeated` is what may have been sent, and not what was
@@ -114,9 +121,12 @@ class ApplicationFeed:
         except RecordError as error:
             self._counters.poison_records += 1
             log.warning(
-                "record %s of the topic of %r is skipped: %s", offset, self.client_id[:80], error,
+                "record %s of the topic of %r is skipped: %s",
+                offset,
+                self.client_id[:80],
+                error,
                 extra={"client": self.client_id, "offset": offset},
-            )  # fmt: skip
+            )
             self.reading.skip(offset)
             return
         if not is_of_dispatcher(route.partition):  # those have a number space of their own
@@ -139,7 +149,7 @@ class ApplicationFeed:
             )
             if self._unknown:
                 self._unknown -= 1
-                self._repeated.add(offset)
+                self._sent_before.add(offset)
             self._unsent.append(message)
             self._bytes += len(value)
         self._counters.repeated_records += self.reading.repeated - repeats
@@ -155,9 +165,9 @@ class ApplicationFeed:
         while self._unsent and not self._releases and self._may_send(self._unsent[0].offset):
             message = self._unsent.popleft()
             self._bytes -= len(message.value)
-            dup = message.offset in self._repeated
-            if self._sender.send(message, dup=dup, is_owed=dup and not self._is_guessed):
-                self._under_way.add(message.offset)
+            dup = message.offset in self._sent_before
+            if self._sender.send(message, dup=dup, was_sent=dup and not self._is_guessed):
+                self._in_flight.add(message.offset)
             else:
                 self._done(message.offset)
         self._sender.connection.changed()
@@ -170,10 +180,10 @@ class ApplicationFeed:
             return True
         wait = self._pace.wait(self._loop.time())
         if wait and self._timer is None:
-            self._timer = self._loop.call_later(wait, self._go_on)
+            self._timer = self._loop.call_later(wait, self._pace_elapsed)
         return not wait
 
-    def _go_on(self) -> None:
+    def _pace_elapsed(self) -> None:
         self._timer = None
         self.pump()
 
@@ -196,7 +206,7 @@ class ApplicationFeed:
             self._timer.cancel()
         # What may have been sent before and was not read again yet is not known by offset.
         unknown = range(self.reading.position, self.reading.position + self._unknown)
-        return sorted({*self._under_way, *self._repeated, *unknown})
+        return sorted({*self._in_flight, *self._sent_before, *unknown})
 
     def completed(self, event: DeliveryCompleted) -> None:
         """A delivery is over."""
@@ -210,13 +220,13 @@ class ApplicationFeed:
         offset = event.message.tag
         if not isinstance(offset, int):
             return
-        self._under_way.discard(offset)
-        self._repeated.discard(offset)
+        self._in_flight.discard(offset)
+        self._sent_before.discard(offset)
         self.reading.received(offset)
-        self._reporting.note(self, partial(self._sender.go_on, event.packet_id))
+        self._reporting.note(self, partial(self._sender.send_pubrel, event.packet_id))
 
     def _done(self, offset: int) -> None:
-        self._under_way.discard(offset)
-        self._repeated.discard(offset)
+        self._in_flight.discard(offset)
+        self._sent_before.discard(offset)
         self.reading.done(offset)
         self._reporting.gather(self)

@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+import logging
+import time
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
-from kafkaio import Kafka, Message, TopicPartition
+from kafkaio import Kafka, KafkaError, Message, TopicPartition
 from kafkaio.batches import Batch
 from kafkaio.reader import Change, LogReader
 
+log = logging.getLogger(__name__)
+
 TOPICS_PER_READER = 500
-"""A consumer has some five threads of its own. But each fetch names all its topics, so many of them cost Kafka time."""
+"""A consumer has about five threads, but each of its fetches names all its topics."""
 _FETCH_WAIT_MS = 100
-"""Of the first reader's fetches. The second one's wait for twice as long and so on: a gateway with some applications
-begins to read for one at once, and one with ten thousand asks Kafka 40 times a second in all, not 200 times."""
+"""A new topic waits for the fetch in flight. Reader n waits n times as long, which bounds the rate of idle fetches."""
 _LONGEST_FETCH_WAIT_MS = 1_000
+_REMOTE_SETTINGS = {  # an edge's link may be metered
+    "fetch.wait.max.ms": _LONGEST_FETCH_WAIT_MS,
+    "topic.metadata.refresh.interval.ms": 30_000,
+    "fetch.error.backoff.ms": 1_000,
+}
+_DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
 
 
 class Taker(Protocol):
@@ -34,12 +44,17 @@ class _Entry:
     taker: Taker
     version: int
     """Of the change that added the topic; earlier batches are not for this taker."""
+    has_records: bool = False
 
 
 class Readers:
     """Topic → who reads it, and for whom."""
 
-    def __init__(self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER) -> None:
+    def __init__(
+        self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
+    ) -> None:
+        self._overrides = _REMOTE_SETTINGS if is_remote else {}
+        self._log_denial_at = 0.0
         self._kafka = kafka
         self._topics_per_reader = topics_per_reader
         self._loads: dict[LogReader, int] = {}
@@ -71,10 +86,9 @@ class Readers:
         entry.reader.change(Change.REMOVE, TopicPartition(topic, 0))
         self._loads[entry.reader] -= 1
 
-    def stop(self) -> None:
-        """End all readers."""
-        for reader in self._loads:
-            reader.stop()
+    async def stop(self) -> None:
+        """Stop all readers."""
+        await asyncio.gather(*(asyncio.to_thread(reader.stop) for reader in self._loads))
 
     def _start_reader(self, number: int) -> LogReader:
         # This bounds the prefetch of all topics together; each feed also has its own bounds.
@@ -83,22 +97,36 @@ class Readers:
             "queued.min.messages": 5_000,
             "queued.max.messages.kbytes": 8_192,
         }
-        reader: LogReader = LogReader(
+        reader = LogReader(
             self._kafka,
             f"applications-{number}",
-            lambda batch: self._take(reader, batch),
+            partial(self._take, number),
             loop=asyncio.get_running_loop(),
-            overrides=settings,
+            overrides=settings | self._overrides,
         )
         reader.start()
         return reader
 
-    def _take(self, reader: LogReader, batch: Batch) -> None:
+    def _take(self, number: int, batch: Batch) -> None:
+        reader = list(self._loads)[number - 1]
+        for error in batch.errors:
+            self._explain(error)
         takers: dict[int, Taker] = {}
         for message in batch.records:
             entry = self._entries.get(message.topic() or "")
             if entry is not None and entry.reader is reader and entry.version <= batch.version:
+                entry.has_records = True
                 entry.taker.take(message)
                 takers[id(entry)] = entry.taker
         for taker in takers.values():
             taker.pump()
+
+    def _explain(self, error: KafkaError) -> None:
+        if error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED and time.monotonic() >= self._log_denial_at:
+            self._log_denial_at = time.monotonic() + _DENIAL_INTERVAL
+            unread = [topic for topic, entry in self._entries.items() if not entry.has_records]
+            log.error(
+                "Kafka denies access to an APPLICATION's topic, so its messages wait there. Grant this node's "
+                "principal Read on %s (see `sluicemq topics acls --help`).",
+                ", ".join((unread or list(self._entries))[-10:]),
+            )

@@ -11,10 +11,9 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
+from contracts.link.port import Done, Result
 from contracts.session_event import ApplicationProgress, SessionEvent
 from edge.gateway.delivery.applications.reading import Reading
-from kafkaio import KafkaError, Message
-from kafkaio.appender import Durable
 
 INTERVAL = 0.1
 """Seconds for which acknowledgements gather; what a crash of the gateway makes come again, with DUP."""
@@ -34,9 +33,9 @@ class Reported(Protocol):
 class Reporting:
     """For all applications of this gateway."""
 
-    def __init__(self, tell: Callable[[str, SessionEvent, Durable | None], None]) -> None:
+    def __init__(self, send: Callable[[str, SessionEvent, Done | None], None]) -> None:
         """Args: `tell` appends a session's event for its owner; in the order of the calls for each client."""
-        self._tell = tell
+        self._send = send
         self._loop = asyncio.get_running_loop()
         self._gathered: dict[Reported, int] = {}
         self._noted: dict[Reported, list[Callable[[], None]]] = {}
@@ -78,9 +77,9 @@ class Reporting:
         waiting = self._noted.pop(feed, ())
         progress = ApplicationProgress(feed.connection_id, feed.reading.progress())
 
-        def durable(error: KafkaError | None, _: Message) -> None:
-            if error is None:  # Else it is as if this gateway had died: the client is asked once more.
+        def durable(result: Result) -> None:
+            if result.error is None:  # otherwise the next connection repeats the PUBLISH
                 for callback in waiting:
                     callback()
 
-        self._tell(feed.client_id, progress, durable if waiting else None)
+        self._send(feed.client_id, progress, durable if waiting else None)

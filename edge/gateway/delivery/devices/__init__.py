@@ -1,5 +1,5 @@
-"""Delivery to sessions that outlive their connection, from `tbmq.msg.persisted` (docs/adr/0008).
+"""Delivery to persistent DEVICEs (docs/adr/0008).
 
-`tail` reads the log, `feed` delivers to one client, `acknowledgements` writes back what became of it, `loading` finds
-what a client that comes back is owed.
+`streams` receives their messages from the forwarders, `buffer` holds one client's, `feed` sends them, and
+`acknowledgements` writes the outcome back to `tbmq.msg.persisted`.
 """

@@ -1,0 +1,116 @@
+"""How a node gets its clients' records of `tbmq.msg.persisted` (docs/adr/0008).
+
+A *stream* joins one edge to the forwarder of one partition, with sequence numbers in both directions. Nothing is
+retransmitted: after any gap the edge opens a new stream and attaches its clients again.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+
+from contracts.link.messages import Event, Query, Request
+from contracts.persisted_record import Message
+
+ClientId = Annotated[str, msgspec.Meta(min_length=1, max_length=65_535, pattern=r"^[^\x00]*$")]
+_Count = Annotated[int, msgspec.Meta(ge=0)]
+
+RESET = -1
+"""The sequence number of a frame from a forwarder that does not know the stream."""
+
+
+class PersistedPartitions(Event, frozen=True):
+    """The partition count of `tbmq.msg.persisted`."""
+
+    count: int
+
+
+class GetPersistedPartitions(Query[PersistedPartitions], frozen=True):
+    """Asked before an edge attaches its first client."""
+
+
+class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """Load a client's backlog and follow its records. Messages are sent only against `Credit`."""
+
+    client_id: ClientId
+    attachment: int
+    """Distinguishes the client's successive connections to this edge."""
+    after: int
+    """The last offset that this connection already has, or -1."""
+    max_messages: _Count
+    max_bytes: _Count
+    """How much the forwarder may queue. It leaves the rest in the log."""
+
+
+class Credit(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """The edge has room for this many more messages and payload bytes. The last message may overdraw the bytes."""
+
+    client_id: ClientId
+    messages: int
+    size: int
+
+
+class Detach(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """The connection has ended."""
+
+    client_id: ClientId
+
+
+Command = Attach | Credit | Detach
+
+
+class StreamRequest(Request, frozen=True):
+    """Commands for a partition's forwarder."""
+
+    partition: _Count
+    stream: _Count
+    """A higher number supersedes the edge's earlier streams of this partition."""
+    sequence: _Count
+    """0 opens the stream."""
+    commands: list[Command]
+
+
+class BacklogSummary(msgspec.Struct, frozen=True, array_like=True):
+    """Precedes the first message of an attachment."""
+
+    last_offset: int
+    """Of the last queued message, or -1."""
+    received: list[int]
+    """The offsets that await PUBREL, ascending."""
+
+
+class Delivery(msgspec.Struct, frozen=True, array_like=True):
+    """One attachment's part of a page. The first one confirms the attachment, and may be empty."""
+
+    attachment: int
+    messages: list[tuple[Message, int | None]]
+    """In offset order, each with its Kafka timestamp unless it is from the backlog."""
+    backlog: BacklogSummary | None = None
+    cleared: int = 0
+    """Messages below this offset belong to a session that has ended."""
+
+
+class Page(msgspec.Struct, frozen=True, array_like=True):
+    """Messages for any number of a node's clients."""
+
+    position: int
+    """The forwarder has read the partition up to this offset."""
+    sources: dict[int, int]
+    """The highest source offset before that position, by partition of `tbmq.msg.all`."""
+    deliveries: list[Delivery]
+
+
+class Frame(Event, frozen=True):
+    """A record of `tbmq.msg.downlink.persisted.<node>`, or an event from a forwarder in the same process."""
+
+    boot: str
+    partition: int
+    stream: int
+    sequence: int
+    writer: int = 0
+    """Random, so that the frames of two forwarders that both accepted the stream are never mixed."""
+    page: Page | bytes = b""
+    """In Kafka, the encoded page or a fragment of it."""
+    is_partial: bool = False
+    """Whether the next frame continues the page."""

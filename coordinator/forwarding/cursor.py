@@ -1,0 +1,69 @@
+"""A forwarder's position and deduplication state in one partition of `tbmq.msg.persisted`."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from contracts import persisted_record, probe_record
+from contracts.errors import RecordError
+from contracts.persisted_log import Position, Repeats
+from contracts.persisted_record import Event, Message
+from contracts.shared_record import SOURCES
+from kafkaio import Message as KafkaMessage
+from kafkaio.batches import offset_of
+from kafkaio.records import record_headers
+from telemetry.counters import Counters
+
+log = logging.getLogger(__name__)
+
+
+def decode_record(record: KafkaMessage) -> Message | Event | None:
+    """None for one of the router's progress markers; raises `RecordError`."""
+    headers = record_headers(record)
+    if probe_record.is_answer(headers):
+        return None
+    return persisted_record.decode(offset_of(record), record.key(), record.value(), headers)
+
+
+class Cursor:
+    """Starts at the store's position, so that it finds the same duplicates as the sink."""
+
+    def __init__(self, partition: int, stored: Position | None, counters: Counters) -> None:
+        self.partition = partition
+        self.position = stored.next_offset if stored else 0
+        """Every record before this offset has been read."""
+        self._repeats = Repeats.from_json(stored.repeats) if stored else Repeats()
+        self._counters = counters
+        self._advanced = asyncio.Event()
+
+    def read(self, record: KafkaMessage) -> Message | Event | None:
+        """Decode the next record; None if it is a duplicate, invalid or for no client."""
+        try:
+            found = decode_record(record)
+        except RecordError as error:
+            self._counters.poison_records += 1
+            where = {"partition": self.partition, "offset": record.offset()}
+            log.warning("Skipping persisted record %s:%s: %s", *where.values(), error, extra=where)
+            return None
+        if isinstance(found, Message) and self._repeats.is_repeat(
+            found.source_partition, found.source_offset, found.client_id, found.filter
+        ):
+            self._counters.repeated_records += 1
+            return None
+        return found
+
+    def advance(self, position: int) -> None:
+        """Move to the end of a batch."""
+        self.position = max(self.position, position)
+        self._advanced.set()
+
+    async def reach(self, offset: int) -> None:
+        """Wait until everything before an offset has been read."""
+        while self.position < offset:
+            self._advanced.clear()
+            await self._advanced.wait()
+
+    def sources(self) -> dict[int, int]:
+        """The highest source offset read, by partition of `tbmq.msg.all`."""
+        return {source: offset for source, offset in self._repeats.highest.items() if 0 <= source < SOURCES}

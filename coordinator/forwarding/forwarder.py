@@ -1,0 +1,116 @@
+"""Reads the partitions of `tbmq.msg.persisted` that are assigned to this coordinator."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from contracts.attachment_record import StreamUpdate
+from contracts.persisted_log import Position
+from coordinator.context import CoordinatorContext
+from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.partition import ForwardedPartition
+from coordinator.forwarding.ranges import OffsetRangeReader
+from kafkaio import Message, TopicPartition
+from kafkaio.batches import Batch, offset_of
+from kafkaio.errors import OffsetsRewoundError
+from kafkaio.reader import Change, LogReader
+from stores.port import Store
+
+_TICK = 0.5  # seconds between checks of the streams' timers
+_SETTINGS = {"fetch.wait.max.ms": 100}  # a new partition waits for the fetch in flight
+
+
+@dataclass(eq=False)
+class Tenure:
+    """One period of owning a partition."""
+
+    stored: Position | None
+    end: int
+    """The store's position and the log's end at the takeover."""
+    next_offset: int
+    """In `tbmq.client.attachments`."""
+
+
+class _Owned(NamedTuple):
+    tenure: Tenure
+    partition: ForwardedPartition
+    version: int
+    """The reader's earlier batches belong to an earlier tenure."""
+
+
+class Forwarder:
+    """Runs in the event loop."""
+
+    def __init__(self, context: CoordinatorContext, store: Store, outlets: Outlets) -> None:
+        self._topic, self._counters = context.topics.persisted, context.counters
+        self._store, self._outlets = store, outlets
+        self._loop = asyncio.get_running_loop()
+        self._ranges = OffsetRangeReader(context.kafka, self._topic)
+        self._reader = LogReader(
+            context.kafka, self._topic, self._take, loop=self._loop, with_ends=True, overrides=_SETTINGS
+        )
+        self._owned: dict[int, _Owned] = {}
+        self._listeners: list[Callable[[int], None]] = []
+        self._tick_at = 0.0
+
+    def on_assigned(self, listener: Callable[[int], None]) -> None:
+        """Call back with each partition that this forwarder takes over."""
+        self._listeners.append(listener)
+
+    def partition(self, number: int) -> ForwardedPartition | None:
+        """A partition, if it is forwarded here."""
+        return owned.partition if (owned := self._owned.get(number)) else None
+
+    def start(self) -> None:
+        """Start the reader."""
+        self._reader.start()
+
+    async def stop(self) -> None:
+        """Release all partitions and disconnect."""
+        self.apply({}, {})
+        await asyncio.gather(asyncio.to_thread(self._reader.stop), asyncio.to_thread(self._ranges.stop))
+
+    def apply(self, tenures: Mapping[int, Tenure], updates: Mapping[int, Sequence[StreamUpdate]]) -> None:
+        """Adopt the current assignment, handle the edges' requests, and run the timers."""
+        for number, owned in list(self._owned.items()):
+            if tenures.get(number) is not owned.tenure:
+                self._owned.pop(number).partition.close()
+                self._reader.change(Change.REMOVE, TopicPartition(self._topic, number))
+        for number in tenures.keys() - self._owned.keys():
+            self._take_over(number, tenures[number])
+        for number, received in updates.items():
+            for update in received:
+                self._owned[number].partition.update(update)
+        if (now := self._loop.time()) >= self._tick_at:
+            self._tick_at = now + _TICK
+            for owned in self._owned.values():
+                owned.partition.tick(now)
+
+    def _take_over(self, number: int, tenure: Tenure) -> None:
+        cursor = Cursor(number, tenure.stored, self._counters)
+        partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end)
+        version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
+        self._owned[number] = _Owned(tenure, partition, version)
+        for listener in self._listeners:
+            listener(number)
+
+    def _take(self, batch: Batch) -> None:
+        by_partition: defaultdict[int | None, list[Message]] = defaultdict(list)
+        for record in batch.records:
+            by_partition[record.partition()].append(record)
+        for number, (_, partition, version) in self._owned.items():
+            records, end = by_partition[number], batch.ends.get((self._topic, number))
+            if batch.version < version or (not records and end is None):
+                continue
+            position = max(end or 0, offset_of(records[-1]) + 1 if records else 0)
+            if position < partition.cursor.position:
+                raise OffsetsRewoundError(
+                    f"{self._topic} partition {number} went back from offset {partition.cursor.position} to "
+                    f"{position}: it was recreated or truncated. Restart to reload it."
+                )
+            partition.take(records, position)

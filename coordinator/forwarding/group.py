@@ -1,0 +1,102 @@
+"""The forwarders' consumer group. Owning a partition of `tbmq.client.attachments` means forwarding that of the log."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+from collections.abc import Collection, Iterator, Sequence
+
+from contracts.attachment_record import AttachmentRecord, StreamUpdate
+from contracts.errors import RecordError
+from contracts.kafka_topics import DEFAULT_PREFIX
+from contracts.link import messages
+from contracts.persisted_log import Position
+from coordinator.context import CoordinatorContext
+from coordinator.forwarding.forwarder import Forwarder, Tenure
+from kafkaio import Message
+from kafkaio.batches import offset_of
+from kafkaio.errors import OffsetsRewoundError
+from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.groups.worker import GroupWorker
+from stores.errors import StoreUnavailableError
+from stores.port import Store
+
+log = logging.getLogger(__name__)
+
+_IDLE = 0.1  # seconds that a stop may wait
+
+
+def forwarders_group(prefix: str) -> str:
+    """The consumer group for a topic prefix."""
+    return "sluicemq-forwarders" if prefix == DEFAULT_PREFIX else f"sluicemq-forwarders-{prefix}"
+
+
+def check_position(topic: str, partition: int, stored: Position | None, end: int) -> None:
+    """Raise `OffsetsRewoundError` if the store is ahead of the log. Read `stored` before `end`."""
+    if stored is not None and stored.next_offset > end:
+        raise OffsetsRewoundError(
+            f"The session store has read {topic} partition {partition} up to offset {stored.next_offset}, "
+            f"but it ends at {end}: the topic was recreated or truncated, or the store belongs to another "
+            "cluster. Stop the sink and empty the store; the sink rebuilds it from Kafka."
+        )
+
+
+class ForwarderRole(Role[Tenure]):
+    """Passes the assignment and the edges' requests to the forwarder in the event loop. It commits nothing."""
+
+    def __init__(self, context: CoordinatorContext, store: Store, forwarder: Forwarder) -> None:
+        self._topics, self._counters = context.topics, context.counters
+        self._store, self._forwarder = store, forwarder
+        self._loop = asyncio.get_running_loop()
+        spec = GroupSpec(
+            name="forwarding",
+            kafka=context.kafka,
+            group=forwarders_group(self._topics.prefix),
+            topic=self._topics.attachments,
+            client_id=context.member,
+            session_timeout_ms=context.session_timeout_ms,
+            transactional_id=None,
+            commits_offsets=False,
+            retriable=(StoreUnavailableError,),
+        )
+        self.worker = GroupWorker(spec, self)
+
+    def load(self, takeover: Takeover) -> Tenure:
+        """Skip earlier requests: the next heartbeats make every edge attach again."""
+        number, topic = takeover.partition, self._topics.persisted
+        stored = self._store.partition_position(number)
+        end = takeover.offsets.end(topic, number)
+        check_position(topic, number, stored, end)
+        return Tenure(stored, end, takeover.offsets.end(self._topics.attachments, number))
+
+    def process(self, batch: GroupBatch[Tenure]) -> None:
+        """Wait for the event loop, so that a blocked one is reported and loses its partitions (I16)."""
+        updates = {number: list(self._decode(records)) for number, records in batch.records.items()}
+        applied = threading.Event()
+        self._loop.call_soon_threadsafe(self._forwarder.apply, batch.states, updates)
+        self._loop.call_soon_threadsafe(applied.set)
+        while not applied.wait(_IDLE):
+            if self.worker.stopping.is_set():
+                return
+        for number, records in batch.records.items():
+            batch.states[number].next_offset = offset_of(records[-1]) + 1
+
+    def idle_seconds(self, states: Collection[Tenure]) -> float:  # noqa: ARG002
+        """See `Role`."""
+        return _IDLE
+
+    def rebalanced(self, *, is_lost: bool) -> None:
+        """Stop forwarding while outside the group."""
+        if is_lost:
+            self._loop.call_soon_threadsafe(self._forwarder.apply, {}, {})
+
+    def _decode(self, records: Sequence[Message]) -> Iterator[StreamUpdate]:
+        for record in records:
+            try:
+                yield from messages.decode(AttachmentRecord, record.value()).updates
+            except RecordError as error:
+                self._counters.poison_records += 1
+                log.warning(
+                    "Skipping attachment record %s:%s: %s", record.partition(), record.offset(), error
+                )

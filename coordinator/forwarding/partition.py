@@ -1,0 +1,157 @@
+"""Distributes one partition of `tbmq.msg.persisted` over the streams of the nodes that have its clients."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Iterable
+from functools import partial
+
+from contracts.attachment_record import StreamUpdate
+from contracts.link.forwarding import Attach, Command, Credit, Page
+from contracts.persisted_record import Message
+from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.loading import BacklogLoader
+from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.stream import Stream
+from kafkaio import Message as KafkaMessage
+from stores.port import Store
+
+log = logging.getLogger(__name__)
+
+STREAM_TIMEOUT = 30.0
+"""Seconds without a heartbeat after which a stream ends. This outlasts a Kafka or coordinator failover."""
+MAX_ATTACHMENTS = 250_000
+"""Per stream; more than one process can have connections."""
+_PAUSE_PER_PAGE, _MAX_PAUSE = 0.002, 0.02  # seconds; the pause keeps pages equally full with more nodes (I13)
+
+
+class ForwardedPartition:
+    """Runs in the event loop. Everything it sends follows from the log, so two may overlap without fencing."""
+
+    def __init__(
+        self, cursor: Cursor, store: Store, ranges: OffsetRangeReader, outlets: Outlets, end: int
+    ) -> None:
+        """Args: `end` is the partition's end at the takeover; no page reports an earlier position."""
+        self.cursor = cursor
+        self._outlets, self._takeover_end = outlets, end
+        self._loader = BacklogLoader(cursor, store, ranges, self._loaded)
+        self._loop = asyncio.get_running_loop()
+        self._streams: dict[tuple[str, str], Stream] = {}
+        # A client can have several: a late request of a superseded edge must not displace the current one.
+        self._clients: dict[str, dict[Attachment, Stream]] = {}
+        self._due: set[Stream] = set()
+        self._timer: asyncio.TimerHandle | None = None
+        self._paused_until = 0.0
+
+    def close(self) -> None:
+        """End all streams. Their next heartbeats reach the next forwarder."""
+        self._loader.stop()
+        for stream in list(self._streams.values()):
+            self._close_stream(stream)
+
+    def take(self, records: Iterable[KafkaMessage], position: int) -> None:
+        """Distribute the log's next records, which end at `position`."""
+        for record in records:
+            found = self.cursor.read(record)
+            if found is None or (attached := self._clients.get(found.client_id)) is None:
+                continue
+            for attachment, stream in attached.items():
+                if isinstance(found, Message):
+                    attachment.add(found, record.timestamp()[1])
+                elif not attachment.apply(found):
+                    continue
+                # Even without credit: the page's source offsets keep a later subscription from getting this message.
+                self._mark_due(stream, attachment)
+        self.cursor.advance(position)
+        self._flush_soon()
+
+    def update(self, update: StreamUpdate) -> None:
+        """Apply an edge's request or heartbeat."""
+        stream = self._streams.get((update.node, update.boot))
+        if stream is not None and (update.stream, update.sequence) < (stream.id, stream.next_request):
+            stream.heard_at = self._loop.time()  # a heartbeat, or a duplicate
+            return
+        is_next = stream is not None and (update.stream, update.sequence) == (stream.id, stream.next_request)
+        if stream is None or update.commands is None or not is_next:
+            if stream is not None:
+                self._close_stream(stream)
+            if update.commands is None or update.sequence:
+                self._outlets.reset(self.cursor.partition, update)
+                return
+            stream = Stream(self.cursor.partition, update, self._loop.time())
+            self._streams[update.node, update.boot] = stream
+        stream.next_request += 1
+        for command in update.commands:
+            self._execute(stream, command)
+        self._flush_soon()
+
+    def tick(self, now: float) -> None:
+        """End the streams of lost nodes, and probe idle ones."""
+        for stream in list(self._streams.values()):
+            if now - stream.heard_at > STREAM_TIMEOUT:
+                self._close_stream(stream)
+            elif now >= stream.probe_at and stream.attachments:
+                self._due.add(stream)
+        self._flush_soon()
+
+    def _execute(self, stream: Stream, command: Command) -> None:
+        attachment = stream.attachments.get(command.client_id)
+        if attachment is not None and isinstance(command, Credit):
+            attachment.grant(command)
+            if attachment.can_send:
+                self._mark_due(stream, attachment)
+        elif attachment is not None:
+            self._detach(stream, attachment)
+        if isinstance(command, Attach):
+            self._attach(stream, Attachment(command))
+
+    def _attach(self, stream: Stream, attachment: Attachment) -> None:
+        if len(stream.attachments) >= MAX_ATTACHMENTS:
+            log.error("Node %s has attached too many clients; spread them over more nodes", stream.node)
+            return
+        stream.attachments[attachment.client_id] = attachment
+        self._clients.setdefault(attachment.client_id, {})[attachment] = stream
+        self._mark_due(stream, attachment)
+        self._loader.load(attachment)
+
+    def _detach(self, stream: Stream, attachment: Attachment) -> None:
+        client_id, attachment.is_closed = attachment.client_id, True
+        stream.due.pop(attachment, None)
+        del stream.attachments[client_id], self._clients[client_id][attachment]
+        if not self._clients[client_id]:
+            del self._clients[client_id]
+
+    def _close_stream(self, stream: Stream) -> None:
+        if self._streams.get((stream.node, stream.boot)) is stream:
+            del self._streams[stream.node, stream.boot]
+            self._due.discard(stream)
+            for attachment in list(stream.attachments.values()):
+                self._detach(stream, attachment)
+
+    def _loaded(self, attachment: Attachment) -> None:
+        self._mark_due(self._clients[attachment.client_id][attachment], attachment)
+        self._flush_soon()
+
+    def _mark_due(self, stream: Stream, attachment: Attachment) -> None:
+        stream.due[attachment] = None
+        self._due.add(stream)
+
+    def _flush_soon(self) -> None:
+        if self._due and self._timer is None and self.cursor.position >= self._takeover_end:
+            self._timer = self._loop.call_at(self._paused_until, self._flush)
+
+    def _flush(self) -> None:
+        now, sources = self._loop.time(), self.cursor.sources()
+        remote = sum(self._outlets.local(stream.node) is None for stream in self._due)
+        self._timer, self._paused_until = None, now + min(remote * _PAUSE_PER_PAGE, _MAX_PAUSE)
+        for stream in [stream for stream in self._due if self._outlets.has_room(stream.node)]:
+            page = Page(self.cursor.position, sources, stream.deliveries(self._loader.load, now))
+            self._outlets.send(stream, page, partial(self._close_stream, stream))
+            if stream.due:
+                self._paused_until = now  # the page was full
+            else:
+                self._due.remove(stream)
+        self._flush_soon()

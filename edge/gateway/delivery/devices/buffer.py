@@ -1,0 +1,72 @@
+"""The forwarded messages of one connection, and the credit that bounds them (I10). No I/O."""
+
+from __future__ import annotations
+
+from collections import deque
+
+from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
+from contracts.persisted_record import Message
+
+WINDOW_MESSAGES, WINDOW_BYTES = 2_000, 4 << 20
+"""Enough to cover a slow round trip, and little enough that one backlog does not monopolize the downlink."""
+
+
+class Buffer:
+    """It outlives a stream, so a new forwarder continues exactly after the last message (I5, I6)."""
+
+    def __init__(
+        self, client_id: str, attachment: int, max_messages: int, max_bytes: int, in_flight: int
+    ) -> None:
+        """Args: the forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window."""
+        self.client_id, self.attachment = client_id, attachment
+        self.unsent: deque[Message] = deque()
+        self.sizes: dict[int, int] = {}
+        """The payload size of every unacknowledged message, by offset."""
+        self.last_offset = -1
+        self.backlog: BacklogSummary | None = None
+        """As of the first load; later ones may lack this connection's acknowledgements."""
+        self.position: int | None = None
+        """The forwarder's position in its latest page for this connection."""
+        self._limits = max_messages, max_bytes
+        self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
+        self._max_bytes = max(min(max_bytes, WINDOW_BYTES), 1)
+        self._bytes = self._freed_messages = self._freed_bytes = 0
+
+    def attach(self) -> tuple[Attach, Credit]:
+        """The commands that attach it to a new stream."""
+        self._freed_messages = self._freed_bytes = 0
+        return (
+            Attach(self.client_id, self.attachment, self.last_offset, *self._limits),
+            Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
+        )
+
+    def take(self, delivery: Delivery, position: int) -> None:
+        """Add the connection's part of a page."""
+        self.position = position
+        if self.backlog is None:
+            self.backlog = delivery.backlog
+        while self.unsent and self.unsent[0].offset < delivery.cleared:
+            self.free(self.unsent.popleft().offset)
+        for message, _ in delivery.messages:
+            self.unsent.append(message)
+            self.last_offset = message.offset
+            self.sizes[message.offset] = size = len(message.value)
+            self._bytes += size
+
+    def free(self, offset: int) -> None:
+        """A message will never be sent again."""
+        if (size := self.sizes.pop(offset, None)) is not None:
+            self._bytes -= size
+            self._freed_messages += 1
+            self._freed_bytes += size
+
+    def credit(self) -> Credit | None:
+        """The freed room, once it is a quarter of the window or delivery would otherwise stop."""
+        messages, size = self._freed_messages, self._freed_bytes
+        if 4 * messages < self._max_messages and 4 * size < self._max_bytes:
+            if self.unsent or not messages:
+                return None
+            if len(self.sizes) + messages < self._max_messages and self._bytes + size < self._max_bytes:
+                return None
+        self._freed_messages = self._freed_bytes = 0
+        return Credit(self.client_id, messages, size)

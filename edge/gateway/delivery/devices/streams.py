@@ -1,0 +1,97 @@
+"""Fills the buffers of this edge's persistent DEVICEs from its persisted downlink."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+from contracts.errors import RecordError
+from contracts.link import messages
+from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPartitions
+from contracts.link.messages import CoordinatorChanged
+from contracts.partitioner import partition_of
+from contracts.persisted_record import encode_key
+from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.devices.buffer import Buffer
+from edge.gateway.delivery.devices.stream import Stream
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.tracing.tracing import Tracing
+from kafkaio import Message
+
+log = logging.getLogger(__name__)
+
+
+class Streams:
+    """One stream for each partition that has had a client here."""
+
+    def __init__(self, context: EdgeContext, marks: DeduplicationOffsets, tracing: Tracing) -> None:
+        self._link, self._boot, self._counters = context.link, context.boot, context.counters
+        self._marks, self._tracing = marks, tracing
+        self._partitions = 0
+        self._streams: dict[int, Stream] = {}
+        self._listeners: dict[Buffer, Callable[[], None]] = {}
+        self._link.listen(Frame, self._receive)
+        self._link.listen(CoordinatorChanged, self._announce)
+        context.messages.follow(context.config.topics.persisted_downlink(context.config.node), self._take)
+
+    def attach(self, buffer: Buffer, changed: Callable[[], None]) -> None:
+        """Start filling a buffer; `changed` is called after each page that concerns it."""
+        if self._partitions:
+            self._stream_of(buffer).attach(buffer)
+        elif not self._listeners:
+            self._link.ask(GetPersistedPartitions(), self._described)
+        self._listeners[buffer] = changed
+
+    def detach(self, buffer: Buffer) -> None:
+        """Stop filling a buffer."""
+        del self._listeners[buffer]
+        if self._partitions:
+            self._stream_of(buffer).detach(buffer)
+
+    def replenish(self, buffer: Buffer) -> None:
+        """Give the forwarder more credit, if that is due."""
+        if (credit := buffer.credit()) is not None:
+            self._stream_of(buffer).send(credit)
+
+    def _described(self, answer: PersistedPartitions) -> None:
+        if not self._partitions:
+            self._partitions = answer.count
+            for buffer in self._listeners:
+                self._stream_of(buffer).attach(buffer)
+
+    def _stream_of(self, buffer: Buffer) -> Stream:
+        partition = partition_of(encode_key(buffer.client_id), self._partitions)
+        if partition not in self._streams:
+            self._streams[partition] = Stream(self._link, partition)
+        return self._streams[partition]
+
+    def _announce(self, _event: CoordinatorChanged) -> None:
+        for stream in self._streams.values():
+            stream.flush()
+
+    def _take(self, records: list[Message]) -> None:
+        for record in records:
+            try:
+                frame = messages.decode(Frame, record.value())
+            except RecordError as error:
+                self._counters.poison_records += 1
+                log.warning("Skipping record %s of the persisted downlink: %s", record.offset(), error)
+            else:
+                self._receive(frame)
+
+    def _receive(self, frame: Frame) -> None:
+        stream = self._streams.get(frame.partition)
+        if stream is None or frame.boot != self._boot or (page := stream.receive(frame)) is None:
+            return
+        for source, offset in page.sources.items():
+            self._marks.see(source, offset)
+        tracer = self._tracing.active
+        for delivery in page.deliveries:
+            if (buffer := stream.buffers.get(delivery.attachment)) is None:
+                continue
+            if tracer is not None:
+                for message, at_ms in delivery.messages:
+                    if at_ms is not None:
+                        tracer.forwarded(message, frame.partition, at_ms)
+            buffer.take(delivery, page.position)
+            self._listeners[buffer]()
