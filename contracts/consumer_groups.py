@@ -28,3 +28,8 @@ def schedulers_group(prefix: str) -> str:
 def intake_group(prefix: str) -> str:
     """The readers of the inbox and of the edges' uplinks."""
     return group_name("intake", prefix)
+
+
+def forwarders_group(prefix: str) -> str:
+    """The forwarders of the persisted log."""
+    return group_name("forwarders", prefix)

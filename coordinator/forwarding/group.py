@@ -8,8 +8,8 @@ import threading
 from collections.abc import Collection, Iterator, Sequence
 
 from contracts.attachment_record import AttachmentRecord, StreamUpdate
+from contracts.consumer_groups import forwarders_group
 from contracts.errors import RecordError
-from contracts.kafka_topics import DEFAULT_PREFIX
 from contracts.link import messages
 from contracts.persisted_log import Position
 from coordinator.context import CoordinatorContext
@@ -25,11 +25,6 @@ from stores.port import Store
 log = logging.getLogger(__name__)
 
 _IDLE = 0.1  # seconds that a stop may wait
-
-
-def forwarders_group(prefix: str) -> str:
-    """The consumer group for a topic prefix."""
-    return "sluicemq-forwarders" if prefix == DEFAULT_PREFIX else f"sluicemq-forwarders-{prefix}"
 
 
 def check_position(topic: str, partition: int, stored: Position | None, end: int) -> None:

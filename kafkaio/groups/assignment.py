@@ -119,7 +119,9 @@ class Assignment(Generic[State]):
     def resume(self) -> None:
         """Fetch every loaded partition. No batch may be in progress."""
         for number, slot in self._slots.items():
-            if slot.loaded and not slot.is_fetching:
+            if not slot.loaded or slot.is_fetching:
+                continue
+            if self._spec.fetches:
                 position = TopicPartition(self._spec.topic, number, slot.loaded[0].next_offset)
                 try:
                     self._consumer.seek(position)
@@ -127,8 +129,8 @@ class Assignment(Generic[State]):
                     log.debug("%s: cannot seek partition %d yet: %s", self._spec.name, number, error)
                     continue
                 self._consumer.resume([position])
-                slot.is_fetching = True
-                self._stalls.loaded(number)
+            slot.is_fetching = True
+            self._stalls.loaded(number)
 
     def advance(self) -> None:
         """Start the loads that are needed and collect those that have finished."""

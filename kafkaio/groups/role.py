@@ -36,6 +36,8 @@ class GroupSpec:
     transaction_timeout_ms: int = 10_000
     commits_offsets: bool = True
     """Whether every transaction carries the group's offsets; otherwise only the transactional id fences."""
+    fetches: bool = True
+    """If False, partitions are assigned and loaded but stay paused; the role reads them itself."""
     retriable: tuple[type[Exception], ...] = ()
     """The role's expected failures besides Kafka's; they are logged without a traceback."""
 

@@ -56,13 +56,14 @@ class Fanout:
         """Prepare to deliver.
 
         Args:
-            local: Who holds which filter here.
-            marks: By which repeats are told.
-            counters: The gateway's.
-            probe_answered: Told what a probe's answer says.
-            connected: Finds a client's connection here.
-            give_back: Takes a message for a member of a share group that is gone.
-            order: Told what comes, so that retained and live messages never go backwards.
+            local: The subscriptions of this node's clients.
+            marks: Detects the router's duplicates.
+            counters: The node's.
+            probe_answered: Receives the router's answers to probes.
+            connected: Looks up a client's connection.
+            give_back: Takes a message for a share group member that has left.
+            order: Keeps retained and live messages from going backwards.
+            tracing: The node's.
         """
         self._order = order
         self._connected = connected
