@@ -91,7 +91,10 @@ def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None
         validate_topic(record.topic)
     except TopicError as error:
         raise RecordError(str(error)) from None
-    return RetainedRecord(replace(record, retain=True), *decode_id(id), _offsets(read))
+    partition, offset = decode_id(id)
+    if not (0 <= partition < 1 << 31 and 0 <= offset < 1 << 63):
+        raise RecordError(f"header {h.ID} is {id!r}: expected a Kafka partition and offset")
+    return RetainedRecord(replace(record, retain=True), partition, offset, _offsets(read))
 
 
 def is_copy(source_partition: int) -> bool:

@@ -56,6 +56,7 @@ class Copies:
 
     def close(self) -> None:
         """Send nothing more."""
+        self._connection.wants_more = None
         while self._readings:
             self._readings.popleft().close()
 

@@ -4,20 +4,20 @@ import asyncio
 
 import pytest
 
-from coordinator.retained.tail import RetainedTail
+from coordinator.retained.service import RetainedService
 from tests.live.peers import Peer
 
 pytestmark = pytest.mark.live
 
 
 async def test_a_subscription_waits_for_the_load(start, monkeypatch):
-    may_load, load = asyncio.Event(), RetainedTail.load
+    may_load, load = asyncio.Event(), RetainedService.start
 
-    async def held_load(tail):
+    async def held_load(service):
         await may_load.wait()
-        await load(tail)
+        await load(service)
 
-    monkeypatch.setattr(RetainedTail, "load", held_load)
+    monkeypatch.setattr(RetainedService, "start", held_load)
     _, address = await start("gw1")
     publisher, subscriber = await Peer.connect(address), await Peer.connect(address)
     await publisher.publish("status", "on", 1, retain=True)

@@ -14,7 +14,7 @@ TOPIC, FILTER = "t", "#"
 
 
 def order() -> LiveOrder[str]:
-    return LiveOrder(lambda: 0)
+    return LiveOrder()
 
 
 class Walk:
@@ -190,4 +190,4 @@ def test_what_is_remembered_is_bounded() -> None:
     here = order()
     for number in range(order_module._REMEMBERED + 100):
         here.admit(0, number, FILTER, f"t/{number}", True, {})
-    assert len(here._came) == order_module._REMEMBERED
+    assert len(here._live) == order_module._REMEMBERED

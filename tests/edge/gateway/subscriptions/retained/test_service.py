@@ -1,254 +1,176 @@
-"""SUBSCRIBEs from the barrier to the copies, with the barrier and the log in the test's hand."""
-
-from __future__ import annotations
-
-from collections.abc import Callable
-from dataclasses import dataclass
-from typing import cast
+"""A SUBSCRIBE from the barrier to its copies."""
 
 import pytest
-from confluent_kafka import Message
 
-from contracts.kafka_topics import KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from edge.gateway.subscriptions.retained import service as retention_module
-from edge.gateway.subscriptions.retained.reading import Wish
-from edge.gateway.subscriptions.retained.service import Retention, Turn
-from edge.mqtt import packets
-from kafkaio.appender import Appender
-from telemetry.counters import Counters
-from tests.edge.gateway.subscriptions.retained.test_copies import Client, PlayedAppender
+from edge.gateway.subscriptions.retained import catch_up
+from tests.coordinator.retained.fakes import settle
+from tests.edge.gateway.subscriptions.retained.setting import SUBSCRIBED_AT, Setting
 
 FAILED = 0x80
-
-
-@dataclass
-class Placed:
-    """A record of the subscription log that is durable."""
-
-    at_offset: int
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return self.at_offset
-
-
-class PlayedBarrier:
-    """Lets through what the test says."""
-
-    def __init__(self, release: Callable[[list[Turn]], None]) -> None:
-        self.held: list[Turn] = []
-        self.release = release
-
-    def enter(self, turn: Turn) -> None:
-        self.held.append(turn)
-
-    def open(self) -> None:
-        held, self.held = self.held, []
-        self.release(held)
-
-
-class PlayedTail:
-    """Brings what the test says."""
-
-    def __init__(self, applied: Callable[[RetainedRecord], None]) -> None:
-        self.applied = applied
-
-
-class Setting:
-    """A gateway's retained messages, and one client."""
-
-    def __init__(self) -> None:
-        self.client = Client()
-        self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
-        self.appender = PlayedAppender()
-        self.retention = Retention(
-            "", KafkaTopics(), 1, "gw1", cast(Appender, self.appender), self.local, Counters(), dict
-        )
-        self.acknowledged: list[str] = []
-
-    @property
-    def connection(self) -> Connection:
-        return cast(Connection, self.client)
-
-    @property
-    def barrier(self) -> PlayedBarrier:
-        return cast(PlayedBarrier, self.retention._barrier)
-
-    def retain(
-        self, topic: str, offset: int, payload: bytes = b"", read: tuple[int, ...] = (1 << 30,)
-    ) -> None:
-        """The tail brings a record."""
-        value = payload or b"%d" % offset
-        record = RetainedRecord(PublishRecord(topic, value, "p", qos=1), 0, offset, read)
-        self.retention.view.take(record, 0)
-        cast(PlayedTail, self.retention.tail).applied(record)
-
-    def subscribe(self, *filters: str, handling: int = 0) -> tuple[Turn, list[Wish | None]]:
-        turn = self.retention.begin(self.connection)
-        wishes = []
-        for position, filter in enumerate(filters):
-            is_new = not self.local.holds(self.connection, filter)
-            wanted = packets.Subscription(filter, 1, retain_handling=handling)
-            wishes.append(self.retention.wish(turn, position, wanted, is_new=is_new))
-            self.local.add(self.connection, filter, Subscription(1))
-        self.retention.asked(turn)
-        return turn, wishes
-
-    def durable(self, turn: Turn, name: str, *reasons: int) -> None:
-        given = list(reasons) or [1] * 10
-        self.retention.durable(turn, given, lambda: self.acknowledged.append(name))
-
-    def subscribed(self, *filters: str, handling: int = 0) -> list[int]:
-        """Subscribe, and tell what comes."""
-        self.durable(self.subscribe(*filters, handling=handling)[0], "whatever")
-        self.barrier.open()
-        return self.client.taken()
+UNROUTED, ROUTED = (SUBSCRIBED_AT,), (SUBSCRIBED_AT + 1,)
 
 
 @pytest.fixture
-async def setting(monkeypatch: pytest.MonkeyPatch) -> Setting:
-    monkeypatch.setattr(retention_module, "LogBarrier", lambda *given: PlayedBarrier(given[-1]))
-    monkeypatch.setattr(retention_module, "RetainedTail", lambda *given: PlayedTail(given[-1]))
+async def here():
     return Setting()
 
 
-async def test_what_is_there_when_the_barrier_opens_comes_behind_the_suback(setting: Setting) -> None:
-    turn, _ = setting.subscribe("t")
-    setting.durable(turn, "first")
-    assert setting.acknowledged == []
-    setting.retain("t", 5)
-    setting.barrier.open()
-    assert setting.acknowledged == ["first"]
-    assert setting.client.taken() == [5]
+async def test_the_suback_waits_for_the_barrier(here):
+    here.durable(here.subscribe("t"))
+    await settle()
+    assert here.acknowledged == []
+    here.retain("t", 5)
+    await here.run()
+    assert (here.acknowledged, here.client.taken()) == (["it"], [5])
 
 
-async def test_both_the_barrier_and_the_records_are_waited_for(setting: Setting) -> None:
-    turn, _ = setting.subscribe("t")
-    setting.barrier.open()
-    setting.retain("t", 5)
-    assert setting.acknowledged == []
-    setting.durable(turn, "it")
-    assert setting.acknowledged == ["it"]
-    assert setting.client.taken() == [5]
+async def test_the_barrier_overlaps_with_the_subscription_write(here):
+    turn = here.subscribe("t")
+    await here.run()
+    here.retain("t", 5)
+    assert here.acknowledged == []
+    here.durable(turn)
+    await settle()
+    assert (here.acknowledged, here.client.taken()) == (["it"], [5])
 
 
-async def test_subscribes_of_a_connection_are_answered_in_their_order(setting: Setting) -> None:
-    setting.retain("a", 1)
-    setting.retain("b", 2)
-    first, _ = setting.subscribe("a")
-    none, _ = setting.subscribe("c", handling=2)
-    last, _ = setting.subscribe("b")
-    setting.durable(none, "none")  # has nothing to wait for but those before
-    setting.durable(last, "last")
-    setting.barrier.open()
-    assert setting.acknowledged == []
-    setting.durable(first, "first")
-    assert setting.acknowledged == ["first", "none", "last"]
-    assert setting.client.taken() == [1, 2]
-    assert not setting.retention._turns
+async def test_subacks_are_in_packet_order(here):
+    here.retain("a", 1)
+    here.retain("b", 2)
+    first, none, last = here.subscribe("a"), here.subscribe("c", handling=2), here.subscribe("b")
+    here.durable(none, "none")
+    here.durable(last, "last")
+    await here.run()
+    assert here.acknowledged == []
+    here.durable(first, "first")
+    await here.run()
+    assert (here.acknowledged, here.client.taken()) == (["first", "none", "last"], [1, 2])
+    assert not here.delivery._reading
 
 
-async def test_retain_handling(setting: Setting) -> None:  # M17
-    setting.retain("t", 5)
-    setting.retention.order.reached(0, 6)
-    assert setting.subscribed("t") == [5]
-    assert setting.subscribed("t") == [5]
-    assert setting.subscribed("t", handling=1) == []
-    assert setting.subscribed("t", handling=2) == []
-    assert setting.subscribed("+", handling=1) == [5]
-    assert setting.subscribed("#", handling=2) == []
+async def test_retain_handling(here):
+    here.retain("t", 5)
+    here.order.reached(0, 6)
+    assert await here.subscribed("t") == [5]
+    assert await here.subscribed("t") == [5]
+    assert await here.subscribed("t", handling=1) == []
+    assert await here.subscribed("t", handling=2) == []
+    assert await here.subscribed("+", handling=1) == [5]
+    assert await here.subscribed("#", handling=2) == []
+    assert await here.subscribed("$share/g/t") == []
 
 
-async def test_each_filter_counts_and_a_failed_one_does_not(setting: Setting) -> None:  # M13
-    setting.retain("t", 5)
-    assert setting.subscribed("t", "+") == [5, 5]
-    turn, _ = setting.subscribe("#", "t/#")
-    setting.durable(turn, "half", FAILED, 1)
-    setting.barrier.open()
-    assert setting.client.taken() == [5]
+async def test_each_accepted_filter_gets_a_copy(here):
+    here.retain("t", 5)
+    assert await here.subscribed("t", "+") == [5, 5]
+    here.durable(here.subscribe("#", "t/#"), "half", FAILED, 1)
+    await here.run()
+    assert here.client.taken() == [5]
 
 
-async def test_share_groups_get_none(setting: Setting) -> None:
-    setting.retain("t", 5)
-    assert setting.subscribed("$share/g/t") == []
+async def test_many_filters_take_one_query():
+    here = Setting(250)
+    here.durable(here.subscribe(*(f"t/{number}" for number in range(250)), qos=0))
+    assert len(here.link.unanswered) == 1
+    here.link.ask = None
+    await here.run()
+    assert here.client.taken() == list(range(250))
 
 
-async def test_a_publish_that_passed_the_subscription_by_comes_from_the_log(setting: Setting) -> None:  # P03
-    setting.retain("t", 5, b"5")
-    turn, [wish] = setting.subscribe("t")
-    assert wish is not None
-    setting.retention.placed(wish, cast(Message, Placed(7)))
-    setting.durable(turn, "it")
-    setting.barrier.open()
-    assert setting.client.taken() == [5]
-    setting.retain("t", 6, read=(7,))  # its gateway had read what stands before 7
-    assert setting.client.taken() == []  # the router may bring it yet
-    setting.retention.order.reached(0, 7)
-    assert setting.client.taken() == [6]
-    setting.retain("t", 8, read=(8,))
-    setting.retention.order.reached(0, 9)
-    assert setting.client.taken() == []  # that one it gets live, by construction (I2)
+async def test_a_publish_from_before_the_subscription_does_not_replace_the_copy(here):
+    here.retain("t", 5)
+    turn = here.subscribe("t", floors=(5,))
+    here.order.admit(0, 5, "t", "t", True, {})
+    here.durable(turn)
+    await here.run()
+    assert here.client.taken() == [5]
 
 
-async def test_what_came_live_does_not_come_from_the_log_as_well(setting: Setting) -> None:
-    setting.subscribed("t")
-    setting.retention.order.admit(0, 6, "t", "t", True, {setting.connection: None})
-    setting.retain("t", 6, read=(0,))
-    setting.retention.order.reached(0, 7)
-    assert setting.client.taken() == []
+async def test_a_publish_without_a_route_arrives_as_a_copy(here):
+    here.retain("t/a", 5, read=UNROUTED)
+    assert await here.subscribed("t/+") == [5]
+    here.retain("t/a", 6, read=UNROUTED)
+    await here.run()
+    assert here.client.taken() == []  # the router may still deliver it
+    here.order.reached(0, 99)
+    assert here.client.taken() == [6]
+    here.retain("t/b", 8, read=ROUTED)
+    here.retain("t/c", 9, read=UNROUTED)
+    await here.run()
+    assert here.client.taken() == [9]
 
 
-async def test_nothing_comes_for_a_subscription_that_has_ended(setting: Setting) -> None:
-    setting.subscribed("t")
-    setting.local.remove(setting.connection, "t")
-    setting.retention.ended(setting.connection, "t")
-    setting.retain("t", 6, read=(0,))
-    setting.retention.order.reached(0, 7)
-    assert setting.client.taken() == []
+@pytest.mark.parametrize("is_before_the_change", [True, False])
+async def test_a_new_coordinator_finds_a_publish_without_a_route(here, is_before_the_change):
+    here.order.reached(0, 99)
+    here.retain("t/a", 5, read=UNROUTED)
+    assert await here.subscribed("t/+") == [5]
+    if is_before_the_change:
+        here.retain("t/b", 6, read=UNROUTED)  # the report is lost
+    here.change_coordinator()
+    await here.run()
+    if not is_before_the_change:
+        here.retain("t/b", 6, read=UNROUTED)
+        await here.run()
+    assert here.client.taken() == [6]
 
 
-async def test_a_connection_that_leaves_leaves_nothing_behind(setting: Setting) -> None:
-    setting.retain("t", 5)
-    turn, _ = setting.subscribe("t")
-    setting.subscribed("+")
-    setting.retention.ended(setting.connection, "t")
-    setting.retention.ended(setting.connection, "+")
-    setting.retention.left(setting.connection)
-    setting.durable(turn, "late")
-    setting.barrier.open()
-    retention = setting.retention
-    assert not retention._turns
-    assert not retention._copies
-    assert not retention._newcomers._of
-    assert retention.order.floors == 0
+async def test_old_subscriptions_do_not_read_again_at_a_new_coordinator(here, monkeypatch):
+    monkeypatch.setattr(catch_up, "_RACE_SECONDS", 0)
+    await here.begin("old")
+    await here.begin("recent")
+    here.change_coordinator()
+    assert [query.filters[0].filter for query, _ in here.link.unanswered] == ["recent"]
 
 
-async def test_a_lasting_session_has_its_copies_in_the_log_before_the_suback(setting: Setting) -> None:
-    setting.client.is_kept = True
-    setting.retain("t", 5)
-    turn, _ = setting.subscribe("t")
-    setting.durable(turn, "it")
-    later, _ = setting.subscribe("t")
-    setting.durable(later, "later")
-    setting.barrier.open()
-    assert [value for _, value, _ in setting.appender.appended] == [b"5", b"5"]
-    assert setting.acknowledged == []
-    setting.appender.durable.pop(0)(None, None)
-    assert setting.acknowledged == ["it"]
-    setting.appender.acknowledge()
-    assert setting.acknowledged == ["it", "later"]
-    assert setting.client.taken() == []
+async def test_a_coordinator_change_before_the_suback(here):
+    here.retain("t", 5)
+    here.durable(here.subscribe("t"))
+    here.change_coordinator()
+    await here.run()
+    assert (here.acknowledged, here.client.taken()) == (["it"], [5])
 
 
-async def test_what_passed_a_lasting_session_by_is_appended_for_it(setting: Setting) -> None:
-    setting.client.is_kept = True
-    setting.subscribed("t")
-    setting.retain("t", 6, read=(0,))
-    assert [value for _, value, _ in setting.appender.appended] == [b"6"]
-    assert setting.client.taken() == []
+async def test_a_live_message_is_not_repeated_as_a_copy(here):
+    await here.begin("t")
+    here.order.admit(0, 6, "t", "t", True, {here.client: None})
+    here.retain("t", 6, read=UNROUTED)
+    here.order.reached(0, 7)
+    await here.run()
+    assert here.client.taken() == []
+
+
+async def test_an_ended_subscription_gets_nothing(here):
+    await here.begin("t")
+    here.unsubscribe("t")
+    await here.begin("t", handling=2)
+    here.retain("t", 6, read=UNROUTED)
+    here.order.reached(0, 7)
+    await here.run()
+    assert here.client.taken() == []
+
+
+async def test_a_persistent_session_has_its_copies_before_the_suback(here):
+    here.client.is_kept, appender = True, here.coordinator.appender
+    here.retain("t", 5)
+    here.durable(here.subscribe("t"), "first")
+    here.durable(here.subscribe("t"), "later")
+    await here.run()
+    assert (appender.values, here.acknowledged) == ([b"5", b"5"], [])
+    appender.durable.pop(0)(None, None)
+    await settle()
+    assert here.acknowledged == ["first"]
+    appender.acknowledge()
+    await settle()
+    assert (here.acknowledged, here.client.taken()) == (["first", "later"], [])
+
+
+async def test_a_publish_without_a_route_is_queued_even_if_reported_before_the_suback(here):
+    here.client.is_kept, appender = True, here.coordinator.appender
+    here.retain("t", 5)
+    await here.begin("t")
+    here.retain("t", 6, read=UNROUTED)
+    await here.run()
+    appender.acknowledge()
+    await here.run()
+    assert (appender.values, here.client.taken()) == ([b"5", b"6"], [])

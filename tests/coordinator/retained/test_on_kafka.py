@@ -1,11 +1,12 @@
-"""The tail and the writer on a real Kafka: what stands in a wrong order, or has expired, is put right there."""
+"""Repairs, expiry and the barrier on a real Kafka."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Message, TopicPartition
@@ -14,11 +15,11 @@ from contracts import publish_record, retained_record
 from contracts.partitioner import partition_of
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
-from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.gateway.subscriptions.retained.service import Retention
+from coordinator.retained import repairs
+from coordinator.retained.service import RetainedService
+from coordinator.services import Services
 from kafkaio.appender import Appender
-from kafkaio.barrier import LogBarrier
-from kafkaio.clients import new_consumer
+from kafkaio.clients import new_consumer, new_producer
 from kafkaio.records import record_headers
 from telemetry.counters import Counters
 from tests.live.peers import eventually
@@ -41,11 +42,6 @@ def retained(
     return RetainedRecord(PublishRecord(topic, payload, node=node, retain=True, properties=said), 0, offset)
 
 
-def release(passed: list[asyncio.Event]) -> None:
-    for one in passed:
-        one.set()
-
-
 class Node:
     """A gateway's retained messages."""
 
@@ -53,43 +49,38 @@ class Node:
         self.cluster = cluster
         self.appender = Appender(cluster.kafka)
         self.counters = Counters()
-        self.retention = Retention(
-            cluster.kafka, cluster.topics, PARTITIONS, node, self.appender, LocalSubscriptions(), self.counters,
-            lambda: {0: 7, 1: 8},
-        )  # fmt: skip
-        self.barrier: LogBarrier[asyncio.Event] = LogBarrier(
-            cluster.kafka, cluster.topics.retained, PARTITIONS, self.retention.tail,
-            release,
-        )  # fmt: skip
-
-    async def start(self) -> None:
-        await self.retention.tail.load()
-        self.retention.tail.start()
-        await self.caught_up()
-        self.retention.tail.put_right()
+        context = SimpleNamespace(
+            node=node,
+            kafka=cluster.kafka,
+            topics=cluster.topics,
+            partitions={cluster.topics.retained: PARTITIONS},
+            appender=self.appender,
+            counters=self.counters,
+            services=Services(),
+        )
+        self.service = RetainedService(context, lambda: {0: 7, 1: 8})
 
     async def caught_up(self) -> None:
         """Whatever was durable before is in the view."""
         passed = asyncio.Event()
-        self.barrier.enter(passed)
+        self.service._barrier.enter(passed.set)
         async with asyncio.timeout(PATIENCE):
             await passed.wait()
 
     async def append(self, *records: RetainedRecord) -> None:
         for record in records:
             done = asyncio.get_running_loop().create_future()
-            self.retention.writer.append_again(record, done.set_result)
+            self.service.writer.append_again(record, done.set_result)
             assert await asyncio.wait_for(done, PATIENCE) is None
         await self.caught_up()
 
     def held(self, topic: str) -> int | None:
-        found = self.retention.view.get(topic)
+        found = self.service.view.get(topic)
         return None if found is None else found.offset
 
-    def stop(self) -> None:
+    async def stop(self) -> None:
         self.appender.flush(PATIENCE)
-        self.barrier.stop()
-        self.retention.stop()
+        await self.service.stop()
 
 
 def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
@@ -109,37 +100,44 @@ Starting = Callable[[str], Awaitable[Node]]
 
 
 @pytest.fixture
-def start(cluster: Cluster) -> Iterator[Starting]:
+async def start(cluster, monkeypatch):
+    monkeypatch.setattr(repairs, "_DELAY", (PATIENCE, PATIENCE))
     nodes: list[Node] = []
 
     async def start_one(node: str) -> Node:
         nodes.append(Node(cluster, node))
-        await nodes[-1].start()
+        await nodes[-1].service.start()
         return nodes[-1]
 
     yield start_one
     for node in nodes:
-        node.stop()
+        await node.stop()
 
 
 async def test_the_gateway_that_came_too_late_appends_what_counts(cluster: Cluster, start: Starting) -> None:
     one, other = await start("gw1"), await start("gw2")
     await other.append(retained("t", 5, node="gw2"), retained("gone", 6, b"", node="gw2"))
     await one.append(retained("t", 3), retained("gone", 4))
-    await eventually(lambda: in_log(cluster, "t") == [(5, False), (3, False), (5, False)], "it is put right")
-    await eventually(lambda: in_log(cluster, "gone") == [(6, True), (4, False), (6, True)], "it is put right")
+    await eventually(
+        lambda: in_log(cluster, "t") == [(5, False), (3, False), (5, False)], "the log is repaired"
+    )
+    await eventually(
+        lambda: in_log(cluster, "gone") == [(6, True), (4, False), (6, True)], "the log is repaired"
+    )
     for node in (one, other):
         await node.caught_up()
         assert (node.held("t"), node.held("gone")) == (5, None)
     assert (one.counters.retained_put_right, other.counters.retained_put_right) == (2, 0)
 
 
-async def test_a_gateway_that_starts_puts_right_what_it_finds(cluster: Cluster, start: Starting) -> None:
+async def test_a_gateway_that_starts_repairs_what_it_finds(cluster: Cluster, start: Starting) -> None:
     first = await start("gw1")
     await first.append(retained("t", 5, node="away"), retained("t", 3, node="away"), retained("u", 1))
     assert in_log(cluster, "t") == [(5, False), (3, False)]
     await start("gw2")
-    await eventually(lambda: in_log(cluster, "t") == [(5, False), (3, False), (5, False)], "it is put right")
+    await eventually(
+        lambda: in_log(cluster, "t") == [(5, False), (3, False), (5, False)], "the log is repaired"
+    )
     assert in_log(cluster, "u") == [(1, False)]
 
 
@@ -150,12 +148,11 @@ async def test_what_has_expired_gets_its_tombstone(cluster: Cluster, start: Star
         retained("of another", 2, node="gw2", expired_s=-0.2),
         retained("long ago", 3, node="away", expired_s=100),
     )
-    await eventually(lambda: in_log(cluster, "mine") == [(1, False), (1, True)], "it is put right")
-    await eventually(lambda: len(writing.retention.view) == 0, "the other one expires, too")
+    await eventually(lambda: in_log(cluster, "mine") == [(1, False), (1, True)], "the log is repaired")
+    await eventually(lambda: len(writing.service.view) == 0, "the other one expires, too")
     assert in_log(cluster, "of another") == [(2, False)]
-    assert in_log(cluster, "long ago") == [(3, False)]
+    await eventually(lambda: in_log(cluster, "long ago") == [(3, False), (3, True)], "the log is repaired")
     await start("gw3")
-    await eventually(lambda: in_log(cluster, "long ago") == [(3, False), (3, True)], "it is put right")
     assert in_log(cluster, "of another") == [(2, False)]  # clocks differ
 
 
@@ -171,9 +168,12 @@ async def test_what_a_killed_gateway_had_published_is_retained(cluster: Cluster,
         record = PublishRecord(topic, b"x", node="gw2", qos=2, retain=retain)
         durable = asyncio.Event()
         node.appender.append(
-            cluster.topics.publishes, b"x", topic.encode(), publish_record.encode_headers(record),
+            cluster.topics.publishes,
+            b"x",
+            topic.encode(),
+            publish_record.encode_headers(record),
             partial(noted, durable),
-        )  # fmt: skip
+        )
         await asyncio.wait_for(durable.wait(), PATIENCE)
     consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.publishes, partition, 0) for partition in range(3)])
@@ -185,7 +185,33 @@ async def test_what_a_killed_gateway_had_published_is_retained(cluster: Cluster,
     consumer.close()
     newer = partition_of(b"newer", 3)
     await node.append(RetainedRecord(PublishRecord("newer", b"y", retain=True), newer, 99))
-    await node.retention.keep_found(published)
+    await node.service.keep_found(published)
     await node.caught_up()
     assert (node.held("not"), node.held("newer")) == (None, 99)
     assert node.held("kept") is not None
+
+
+@pytest.mark.parametrize("commits", [True, False])
+async def test_the_barrier_waits_for_a_record_behind_an_open_transaction(cluster, start, commits):
+    node = await start("gw1")
+    producer = new_producer(cluster.kafka, {"transactional.id": cluster.topics.retained})
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    producer.produce(
+        cluster.topics.retained, b"x", b"t", headers=retained_record.encode_headers(retained("t", 9))
+    )
+    producer.flush(PATIENCE)
+    queried, when_reached = asyncio.Event(), node.service._tail.when_reached
+
+    def observed(*arguments):
+        when_reached(*arguments)
+        queried.set()
+
+    node.service._tail.when_reached = observed
+    appending = asyncio.create_task(node.append(retained("t", 5, node="gw2")))
+    await queried.wait()
+    assert not appending.done()
+    (producer.commit_transaction if commits else producer.abort_transaction)(PATIENCE)
+    await appending
+    assert node.held("t") == (9 if commits else 5)
+    await node.caught_up()  # the log now ends with a marker

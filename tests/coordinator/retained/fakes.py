@@ -1,0 +1,91 @@
+"""The real `RetainedService`, with the log, the barrier and the producer under a test's control."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import patch
+
+from contracts import retained_record
+from contracts.kafka_topics import KafkaTopics
+from contracts.publish_record import PublishRecord
+from contracts.retained_record import RetainedRecord
+from coordinator.retained import service
+from coordinator.services import Services
+from kafkaio import Message
+from telemetry.counters import Counters
+
+
+async def settle():
+    """Let chains of callbacks finish."""
+    for _ in range(50):
+        await asyncio.sleep(0)
+
+
+class FakeAppender:
+    def __init__(self):
+        self.appended, self.durable, self.waiting = [], [], []
+        self.room = 1 << 30
+
+    def append(self, topic, value, key, headers, durable):
+        assert key
+        if not self.room:
+            raise BufferError
+        self.room -= 1
+        self.appended.append((topic, value, headers))
+        self.durable.append(durable)
+
+    enqueue = append
+
+    def when_room(self, resume):
+        self.waiting.append(resume)
+
+    def acknowledge(self):
+        durable, self.durable = self.durable, []
+        for one in durable:
+            one(None, None)
+
+    @property
+    def values(self):
+        return [value for _, value, _ in self.appended]
+
+
+class FakeBarrier:
+    def __init__(self, *arguments):
+        self.held, self.release = [], arguments[-1]
+
+    def enter(self, item):
+        self.held.append(item)
+
+    def open(self):
+        held, self.held = self.held, []
+        self.release(held)
+
+
+class FakeTail:
+    def __init__(self, _kafka, _topic, starts, take, _compact):
+        self.positions, self.take = starts, take
+
+
+class FakeCoordinator:
+    def __init__(self, log=()):
+        topics = KafkaTopics()
+        self.services, self.appender, self.counters = Services(), FakeAppender(), Counters()
+        context = SimpleNamespace(
+            **vars(self), node="c1", kafka="", topics=topics, partitions={topics.retained: 1}
+        )
+        with patch.multiple(service, LogBarrier=FakeBarrier, LogTail=FakeTail):
+            self.service = service.RetainedService(context, dict)
+        self.barrier, self.log = self.service._barrier, []
+        self._take(list(log))
+        self.service._updates.start()
+
+    def retain(self, topic, offset, payload=None, read=(1 << 30,), **fields):
+        """Append a record to the log. The payload defaults to the offset of its publish."""
+        value = b"%d" % offset if payload is None else payload
+        record = RetainedRecord(PublishRecord(topic, value, "p", **{"qos": 1} | fields), 0, offset, read)
+        headers = retained_record.encode_headers(record)
+        self._take([Message("retained", 0, len(self.log), topic.encode(), value or None, headers)])
+
+    def _take(self, records):
+        self.log += records
+        self.service._tail.take(records)
+        self.service._tail.positions[0] = len(self.log)
