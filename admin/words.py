@@ -64,3 +64,8 @@ def rate(per_second: float) -> str:
 def listed(names: list[str]) -> str:
     """Names in a sentence: "a, b and c"."""
     return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+
+
+def node_kind(role: str) -> str:
+    """What a node of this role is called: gateway, edge or coordinator."""
+    return "gateway" if role == "combined" else role

@@ -20,6 +20,8 @@ LONGEST_SECONDS = 3_600
 MAX_TRACES = 16
 """Active at a time; nodes ignore further ones."""
 _HIGHEST_MS = 1 << 53
+_LATEST_STEP_MS = 1 << 47  # the year 6429; `datetime` ends with 9999
+_STEP_FIELDS = {"publish": str, "message": str, "topic": str, "left_out": int, "kafka": dict}
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,12 +94,19 @@ def decode_step(value: bytes | None) -> dict[str, Any]:
             and isinstance(found["node"], str)
             and isinstance(found["traces"], list)
             and isinstance(found["at_ms"], int | float)
+            and 0 <= found["at_ms"] <= _LATEST_STEP_MS
+            and all(isinstance(found[name], kind) for name, kind in _STEP_FIELDS.items() if name in found)
+            and ("kafka" not in found or _is_position(found["kafka"]))
         )
     except (ValueError, KeyError, TypeError, RecursionError):
         is_right = False
     if not is_right:
         raise RecordError("a step of a trace is not a JSON object with step, node, traces and at_ms")
     return dict(found)
+
+
+def _is_position(kafka: Mapping[str, Any]) -> bool:
+    return kafka.keys() >= {"topic", "partition", "offset"} and bool(-1 <= kafka["at_ms"] <= _LATEST_STEP_MS)
 
 
 def _json(value: Mapping[str, Any]) -> bytes:

@@ -9,7 +9,7 @@ from admin.clients.administered import AdministeredClients
 from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import LIVING
 from admin.errors import KafkaUnavailableError
-from contracts.state_record import Authentication
+from contracts.state_record import COORDINATOR, Authentication
 from identity.blocked import BlockedClients
 from identity.database import Database
 from identity.logins import Logins
@@ -41,11 +41,15 @@ class Services:
         self.providers = StoredProviders(self.database)
 
     def authentication_in_force(self) -> list[tuple[str, Authentication]]:
-        """What each gateway that lives says of its providers; nothing while Kafka does not answer."""
+        """The providers of each running node that accepts clients; empty while Kafka is unavailable."""
         if self.cluster is None:
             return []
         try:
             gateways = self.cluster.states.view.gateways()
         except KafkaUnavailableError:
             return []
-        return [(state.node, state.authentication) for state, seen in gateways if seen.life == LIVING]
+        return [
+            (state.node, state.authentication)
+            for state, seen in gateways
+            if seen.life == LIVING and state.role != COORDINATOR
+        ]

@@ -37,7 +37,7 @@ def status(
         str | None, typer.Option(metavar="NAME", help="Remove a retired sink from the list, and exit.")
     ] = None,
 ) -> None:
-    """Show gateways, sessions, messages, the router and the sinks, live, until Ctrl-C.
+    """Show nodes, sessions, messages, the router and the sinks, live, until Ctrl-C.
 
     With --once or --json, the exit status is 1 if there is any warning.
     """

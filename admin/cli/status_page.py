@@ -15,6 +15,8 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
+from admin.words import counted, node_kind
+from contracts.state_record import COMBINED, COORDINATOR
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _KEPT = 60
@@ -24,6 +26,7 @@ _BAD = "bold red"
 _LEAST_CHART = 10
 _LEAST_WIDTH = 76
 """For all columns of gateways; where there is less room, the least needed ones are left out."""
+_ROLE_WIDTH = 14
 _LABEL_WIDTH = 12
 _VALUE_WIDTH = 30
 
@@ -100,30 +103,31 @@ def _state(component: Node | RouterDetails | SinkSummary) -> Text:
 def _title(overview: Overview) -> Text:
     nodes = overview.nodes
     at = datetime.fromtimestamp(overview.at_ms / 1000, UTC)
-    counted = f"{nodes.living} gateway{'' if nodes.living == 1 else 's'}"
-    title = Text.assemble(("SluiceMQ", "bold"), f"  {counted}  {at:%Y-%m-%d %H:%M:%SZ}  ")
+    running = ", ".join(counted(count, node_kind(role)) for role, count in sorted(nodes.roles.items()))
+    title = Text.assemble(
+        ("SluiceMQ", "bold"), "  ", plain(running or "0 gateways"), f"  {at:%Y-%m-%d %H:%M:%SZ}  "
+    )
     return title + (Text("needs a look", _BAD) if overview.warnings else Text("all is well", "green"))
 
 
 def _nodes(nodes: Sequence[Node], width: int) -> Table:
-    is_narrow = width < _LEAST_WIDTH
+    has_roles = any(node.role != COMBINED for node in nodes)
+    is_narrow = width < _LEAST_WIDTH + _ROLE_WIDTH * has_roles
     names = ["clients", "in/s", "out/s", *([] if is_narrow else ["CPU", "memory"]), "up"]
-    columns = [Column("gateway", no_wrap=True, overflow="ellipsis"), Column("state", no_wrap=True)]
+    labels = ["node", "role", "state"] if has_roles else ["gateway", "state"]
+    columns = [Column(name, no_wrap=True, overflow="ellipsis") for name in labels]
     columns += [Column(name, justify="right", no_wrap=True) for name in names]
     table = Table(*columns, box=SIMPLE_HEAD, pad_edge=False, width=min(width, 100))
     for node in nodes:
         state = _state(node)
         if node.state == "living":
-            cells = [
-                number(node.connections),
-                number(node.messages.in_per_s),
-                number(node.messages.out_per_s),
-            ]
+            traffic = node.connections, node.messages.in_per_s, node.messages.out_per_s
+            cells = ["" if node.role == COORDINATOR else number(value) for value in traffic]
             cells += [] if is_narrow else [f"{node.cpu_percent:.0f} %", _bytes(node.memory_bytes)]
             cells.append(_span(time.time() - node.started_at_ms / 1000))
         else:
             cells = [""] * (len(names) - 1) + [f"{_span(node.seen_ms_ago / 1000)} ago"]
-        table.add_row(plain(node.node), state, *cells)
+        table.add_row(plain(node.node), *([plain(node.role)] if has_roles else []), state, *cells)
     return table
 
 

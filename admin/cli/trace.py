@@ -97,7 +97,7 @@ def _show(traced: Trace, what: str, *, as_json: bool) -> None:
                 continue
             way = view.take(step)
             after_ms = next(after for after, each in way.ordered() if each is step)
-            line = plain(f"{way.place or step.get('publish') or '':<14} {step.get('topic', '')}  ")
+            line = plain(f"{way.label:<14} {step.get('topic', '')}  ")
             out.print(line.append_text(line_of(after_ms, step)), soft_wrap=True)
         return
     with Live(console=out, refresh_per_second=_LIVE_PER_SECOND, vertical_overflow="visible") as live:

@@ -21,14 +21,19 @@ _STYLES = {"acknowledged": "green", "dropped": "red", "refused": "red", "queued"
 
 @dataclass
 class Way:
-    """One message's."""
+    """The steps of one message."""
 
     steps: list[dict[str, Any]] = field(default_factory=list)
 
     @property
     def place(self) -> str | None:
-        """Its place in `tbmq.msg.all`, once that is known."""
+        """Its position in `tbmq.msg.all`, once that is known."""
         return next((step["message"] for step in self.steps if step.get("message")), None)
+
+    @property
+    def label(self) -> str:
+        """Its position, or else its publish id: a remote edge's publish has no known position until it is routed."""
+        return self.place or str(self.steps[0].get("publish") or "")
 
     def ordered(self) -> Iterator[tuple[float, dict[str, Any]]]:
         """(ms since the first, step), in the order of time; clocks of several machines may differ."""
@@ -44,7 +49,7 @@ class TraceView:
     def __init__(self) -> None:
         self.ways: list[Way] = []
         self.left_out = 0
-        """Steps that gateways did not tell, since there were too many."""
+        """Steps that gateways omitted because of their rate limit."""
         self._by_publish: dict[str, Way] = {}
         self._by_place: dict[str, Way] = {}
 
@@ -57,7 +62,7 @@ class TraceView:
             way = Way()
             self.ways.append(way)
         elif publish and (other := self._by_publish.get(publish)) not in (None, way) and other is not None:
-            # A delivery was told of before the publish was known to be the same message.
+            # A delivery was reported before the publish was known to be the same message.
             way.steps += other.steps
             self.ways.remove(other)
         if publish:
@@ -74,13 +79,13 @@ class TraceView:
         if hidden := len(self.ways) - len(shown):
             lines.insert(1, Text(f"… {hidden} messages before these", style="dim"))
         if self.left_out:
-            lines.append(Text(f"{self.left_out} steps were not told: there are too many", style="yellow"))
+            lines.append(Text(f"{self.left_out} steps were omitted: too many per second", style="yellow"))
         return Group(*lines)
 
 
 def happened_ms(step: dict[str, Any]) -> float:
     """When a step happened: what Kafka says of a record that the router wrote, else the gateway's clock."""
-    if step["step"] == "routed":
+    if step["step"] == "routed" and "kafka" in step:
         return float(step["kafka"]["at_ms"])
     return float(step["at_ms"])
 
@@ -88,7 +93,7 @@ def happened_ms(step: dict[str, Any]) -> float:
 def tree_of(way: Way) -> Tree:
     """One message's way."""
     first = way.steps[0]
-    head = Text("message ").append(way.place or "(not in Kafka yet)", style="bold").append(" on ")
+    head = Text("message ").append(way.label or "(rejected)", style="bold").append(" on ")
     tree = Tree(head.append_text(plain(first.get("topic"))))
     for after_ms, step in way.ordered():
         tree.add(line_of(after_ms, step))
@@ -114,7 +119,8 @@ def words_of(step: dict[str, Any]) -> str:
         case "received":
             return f"{node}: PUBLISH of {client}{qos}{packet}, {step.get('bytes', 0)} bytes"
         case "appended":
-            return f"{node}: Kafka has it, {record}"
+            where = record or ("in the edge's uplink" if step.get("uplink") else "not routed yet")
+            return f"{node}: Kafka has it, {where}"
         case "refused":
             return f"{node}: PUBLISH of {client} is refused: {step.get('reason')}"
         case "routed":

@@ -105,6 +105,6 @@ class Commands:
             if answer.command == command:
                 return answer
         raise NobodyAnswersError(
-            f"no gateway has answered within {PATIENCE:.0f} s, and what was asked may still be done: see that gateways "
-            "run, and that all are of this version"
+            f"no gateway has answered within {PATIENCE:.0f} s, and the command may still take effect: check that a "
+            "coordinator or combined gateway is running, and that the client's node reaches Kafka"
         )

@@ -116,6 +116,6 @@ class Publisher:
                 if message is not None and message.key() == key and message.value() is None:
                     return
         raise NobodyAnswersError(
-            f"Kafka has the message, but no gateway has published it within {PATIENCE:.0f} s: see that gateways run; "
-            "the first that does will publish it"
+            f"Kafka has the message, but no gateway has published it within {PATIENCE:.0f} s: check that a "
+            "coordinator or combined gateway is running; it will publish the message"
         )

@@ -93,8 +93,13 @@ class ObservedCluster:
 
     @property
     def nodes(self) -> list[str]:
-        """The gateways that there are, living or not."""
+        """The ids of all known nodes, running or not."""
         return [state.node for state, _ in self.states.view.gateways()]
+
+    @property
+    def node_roles(self) -> dict[str, str]:
+        """Their roles, by node id."""
+        return {state.node: state.role for state, _ in self.states.view.gateways()}
 
     def table(self) -> list[TablePartition]:
         """How far the router's table is in each partition of the subscription log.

@@ -1,4 +1,4 @@
-"""Gateways and the router with all that is known of them; pure."""
+"""The nodes and the router as the API and `sluicemq status` show them; pure."""
 
 from __future__ import annotations
 
@@ -7,19 +7,20 @@ from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, life_of, summary
 from admin.cluster.states import LIVING, StateView
-from contracts.state_record import Authentication, FailingCheck, Rates, RouterSeen
+from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen
+from telemetry.counters import Counters
 
 
 @dataclass(frozen=True)
 class Node:
-    """A gateway."""
+    """A gateway, an edge or a coordinator."""
 
     node: str
     state: str
     """`living`, `silent` or `stopped`."""
     seen_ms_ago: int
     at_ms: int
-    """Its own clock, when it said this."""
+    """When it reported, by its own clock."""
     started_at_ms: int
     version: str
     boot: str
@@ -34,6 +35,10 @@ class Node:
     share_strategies: Mapping[str, str]
     counters: Mapping[str, int]
     failing: tuple[FailingCheck, ...] = ()
+    role: str = COMBINED
+    """`combined`, `edge` or `coordinator`. A coordinator has no listeners, and an edge does not probe the router."""
+    coordinator: str | None = None
+    """The node that serves this edge."""
 
 
 @dataclass(frozen=True)
@@ -77,7 +82,8 @@ class RouterDetails:
 
 
 def nodes_of(view: StateView) -> list[Node]:
-    """All gateways, by node id."""
+    """All nodes, by node id."""
+    zeros = Counters().as_dict()  # which an edge omits
     return [
         Node(
             node=state.node,
@@ -96,8 +102,10 @@ def nodes_of(view: StateView) -> list[Node]:
             router=state.router,
             authentication=state.authentication,
             share_strategies=state.share_strategies,
-            counters=state.counters,
+            counters={**zeros, **state.counters} if state.role == EDGE else state.counters,
             failing=state.failing,
+            role=state.role,
+            coordinator=state.coordinator,
         )
         for state, seen in view.gateways()
     ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from statistics import median
@@ -30,11 +31,13 @@ class Sessions:
 
 @dataclass(frozen=True)
 class Nodes:
-    """Gateways, by how they are."""
+    """The nodes of all roles, by state."""
 
     living: int
     silent: list[str]
     stopped: list[str]
+    roles: dict[str, int] = field(default_factory=dict)
+    """How many of the living nodes have each role."""
 
 
 @dataclass(frozen=True)
@@ -108,7 +111,9 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
             None if census is None else census.applications,
         ),
         subscriptions=sum(state.subscriptions for state in living),
-        nodes=Nodes(len(living), named[SILENT], named[STOPPED]),
+        nodes=Nodes(
+            len(living), named[SILENT], named[STOPPED], dict(Counter(state.role for state in living))
+        ),
         router=router,
         warnings=outage + [problem.text for problem in problems(view)],
         sinks=sinks_of(view),

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from admin.cluster.states import LIVING, SILENT, StateView
-from contracts.state_record import SESSION_SINK, FailingCheck
+from admin.cluster.states import LIVING, SILENT, STOPPED, StateView
+from admin.words import counted, node_kind
+from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
 
 _UNANSWERED = 10
 """More unanswered probes than this mean that the router has stalled (`coordinator.publishing.probing`)."""
@@ -35,7 +36,7 @@ def security_problems(view: StateView) -> list[Problem]:
     """Insecure settings. They may be deliberate, so they do not make a cluster unhealthy."""
     return [
         _problem(
-            f"Gateway {state.node}",
+            _name(state),
             "unauthenticated",
             f"accepts clients on {', '.join(state.unauthenticated_listeners)} without authentication:"
             " enable an authentication provider, or listen on loopback",
@@ -47,15 +48,28 @@ def security_problems(view: StateView) -> list[Problem]:
 
 def _of_gateways(view: StateView) -> Iterator[Problem]:
     gateways = view.gateways()
+    running = {state.role for state, seen in gateways if seen.life == LIVING}
+    edges = sum(state.role == EDGE and seen.life != STOPPED for state, seen in gateways)
+    are_edges_unserved = bool(edges) and not running & {COMBINED, COORDINATOR}
     for state, seen in gateways:
-        who = f"Gateway {state.node}"
+        if state.role == EDGE and are_edges_unserved:
+            continue  # its reports pass through a coordinator, so their absence says nothing about it
+        who = _name(state)
         if seen.life == SILENT:
-            yield _unresponsive(who, seen.seconds_ago, ", or remove it from the node list")
+            link = " and reaches Kafka" if state.role == EDGE else ""
+            yield _unresponsive(who, seen.seconds_ago, f"{link}, or remove it from the node list")
         elif seen.life == LIVING:
             yield from _failing(who, state.failing)
             if error := state.authentication.error:
                 yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")
-    if not any(seen.life == LIVING for _, seen in gateways):
+    if are_edges_unserved:
+        yield Problem(
+            "The MQTT service",
+            "no coordinator",
+            f"No coordinator is running, so {counted(edges, 'edge')} cannot accept clients or forward messages:"
+            " start `sluicemq coordinator` or `sluicemq gateway` near Kafka.",
+        )
+    elif not running - {COORDINATOR}:
         yield Problem("The MQTT service", "no gateway", "No gateway is running.")
 
 
@@ -95,6 +109,10 @@ def _of_sinks(view: StateView) -> Iterator[Problem]:
             yield from _failing(who, state.failing)
         elif state.state == "stopped" and state.name == SESSION_SINK:
             yield _problem(who, "stopped", "is stopped: persistent sessions resume more slowly until it runs")
+
+
+def _name(state: GatewayState) -> str:
+    return f"{node_kind(state.role).capitalize()} {state.node}"
 
 
 def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:

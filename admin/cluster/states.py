@@ -65,7 +65,7 @@ class StateView:
         self._found[key or b""] = state, self.clock() - age
 
     def gateways(self) -> list[tuple[GatewayState, Seen]]:
-        """All gateways, by node id."""
+        """The nodes of all roles, by node id."""
         found = [(state, self._seen(state, at)) for state, at in list(self._found.values())
                  if isinstance(state, GatewayState)]  # fmt: skip
         return sorted(found, key=lambda pair: pair[0].node)

@@ -13,6 +13,7 @@ from contracts.record_sizes import (
     packet_limit,
     sized_for,
 )
+from contracts.state_record import EDGE
 from kafkaio.topics import configured_overrides
 
 
@@ -55,18 +56,18 @@ class TopicList:
         self._kafka = kafka
         self._names = names
 
-    def names(self, nodes: Collection[str], search: str = "") -> list[str]:
+    def names(self, nodes: Mapping[str, str], search: str = "") -> list[str]:
         """Names of all Kafka topics that are there, or must be, in order.
 
         Args:
-            nodes: Gateways whose own topics must be there.
+            nodes: The role of each node whose own topics must exist.
             search: Only names that hold this, whatever its case.
         """
         present = self._kafka.partitions(f"{self._names.prefix}.").keys()
         found = present | self._wanted({}, nodes).keys()
         return sorted(name for name in found if search.casefold() in name.casefold())
 
-    def describe(self, names: Collection[str], nodes: Collection[str]) -> list[TopicInfo]:
+    def describe(self, names: Collection[str], nodes: Mapping[str, str]) -> list[TopicInfo]:
         """These Kafka topics, in this order."""
         present = self._kafka.partitions(f"{self._names.prefix}.")
         there = [name for name in names if name in present]
@@ -105,7 +106,8 @@ class TopicList:
             names.retained: "retained", names.shares: "shares", names.share_states: "share_states",
             names.delayed: "delayed", names.sessions: "sessions", names.session_requests: "session_requests",
             names.removed_applications: "removed_applications", names.historical: "historical",
-            names.states: "states", names.command_answers: "command_answers",
+            names.states: "states", names.command_answers: "command_answers", names.inbox: "inbox",
+            names.edges: "edges", names.attachments: "attachments",
         }  # fmt: skip
         if name in roles:
             return roles[name]
@@ -113,12 +115,11 @@ class TopicList:
             return "application_share"
         if name.startswith(names.application_prefix):
             return "application"
-        of_nodes = (names.downlink_prefix, names.share_downlink("n")[:-1], names.session_responses("n")[:-1],
-                    names.disconnects("n")[:-1])  # fmt: skip
+        of_nodes = tuple(topic.name.removesuffix("n") for topic in names.of_edge("n"))
         return "node" if name.startswith(of_nodes) else "other"
 
     def _wanted(
-        self, present: Mapping[str, int], nodes: Collection[str], packet_bytes: int = MAX_PACKET_BYTES
+        self, present: Mapping[str, int], nodes: Mapping[str, str], packet_bytes: int = MAX_PACKET_BYTES
     ) -> dict[str, KafkaTopic]:
         """What must be there. How many partitions was chosen once; those that go together must have as many."""
         names = self._names
@@ -130,8 +131,8 @@ class TopicList:
             )
         ]  # fmt: skip
         found = names.shared(*counts)
-        for node in nodes:
-            found += names.of_node(node)
+        for node, role in nodes.items():
+            found += names.of_edge(node) if role == EDGE else names.of_node(node)
         found = [sized_for(topic, packet_bytes) for topic in found]
         return {topic.name: topic for topic in map(configured_overrides().apply, found)}
 

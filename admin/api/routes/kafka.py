@@ -18,7 +18,7 @@ def list_topics(
     _: Viewer, cluster: NeedsCluster, search: Search = "", offset: Offset = 0, limit: Limit = 100
 ) -> Page[TopicInfo]:
     """List Kafka topics, those that are missing too, with what about them is not as it must be."""
-    nodes = cluster.nodes
+    nodes = cluster.node_roles
     names = cluster.topics.names(nodes, search)
     shown = names[offset : offset + limit]
     return Page(total=len(names), items=cluster.topics.describe(shown, nodes))

@@ -62,13 +62,13 @@ def show_overview(_: Viewer, cluster: NeedsCluster) -> Overview:
 
 @router.get("/nodes")
 def list_nodes(_: Viewer, cluster: NeedsCluster) -> list[Node]:
-    """List the gateways; those that are silent, too, until somebody takes them off the list."""
+    """List the gateways, edges and coordinators. Unresponsive ones stay listed until they are removed."""
     return nodes_of(cluster.states.view)
 
 
 @router.get("/nodes/{node}")
 def show_node(node: PathName, _: Viewer, cluster: NeedsCluster) -> Node:
-    """Show a gateway."""
+    """Show a node."""
     for found in nodes_of(cluster.states.view):
         if found.node == node:
             return found
@@ -77,7 +77,7 @@ def show_node(node: PathName, _: Viewer, cluster: NeedsCluster) -> Node:
 
 @router.delete("/nodes/{node}", status_code=HTTPStatus.NO_CONTENT)
 def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
-    """Take a gateway that is silent or has stopped off the list."""
+    """Remove an unresponsive or stopped node from the list."""
     found = {state.node: seen for state, seen in cluster.states.view.gateways()}.get(node)
     if found is None:
         raise _no_node(node)

@@ -1,7 +1,8 @@
-"""Nodes: the gateways of the cluster, as each has told of itself."""
+"""The cluster's nodes, from their status records."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote
 
@@ -13,7 +14,8 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, whole
 from admin.console.parts import facts, heading, notice, page_head
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
-from admin.words import ago, counted, duration, listed, moment, rate, size
+from admin.words import ago, counted, duration, listed, moment, node_kind, rate, size
+from contracts.state_record import COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
 
 SECONDS_BETWEEN = 5.0
@@ -22,8 +24,8 @@ NODE_STATES = {"living": ("Living", "good"), "silent": ("Silent", "bad"), "stopp
 
 @console_page("/nodes", "Nodes")
 async def nodes(view: View) -> None:
-    """All gateways."""
-    page_head("Nodes", "The gateways that clients connect to, as each has told of itself.")
+    """All nodes."""
+    page_head("Nodes", "Edges accept clients, coordinators manage sessions, and combined gateways do both.")
     listing: Listing
 
     def forget(row: Row) -> None:
@@ -42,11 +44,12 @@ async def nodes(view: View) -> None:
         whole(view, "/nodes", "node"),
         (
             Column("Node", lambda row: Cell(row["node"], href=f"/node?name={quote(row['node'], safe='')}")),
+            Column("Role", _role),
             Column("State", _node_state),
-            Column("Clients", lambda row: f"{row['connections']:,}", number=True),
-            Column("Subscriptions", lambda row: f"{row['subscriptions']:,}", number=True),
-            Column("In per second", lambda row: rate(row["messages"]["in_per_s"]), number=True),
-            Column("Out per second", lambda row: rate(row["messages"]["out_per_s"]), number=True),
+            _client_column("Clients", lambda row: f"{row['connections']:,}"),
+            _client_column("Subscriptions", lambda row: f"{row['subscriptions']:,}"),
+            _client_column("In per second", lambda row: rate(row["messages"]["in_per_s"])),
+            _client_column("Out per second", lambda row: rate(row["messages"]["out_per_s"])),
             Column("Processor", lambda row: f"{row['cpu_percent']:.0f} %", number=True),
             Column(
                 "Memory", lambda row: size(row["memory_bytes"]) if row["memory_bytes"] else "", number=True
@@ -56,15 +59,20 @@ async def nodes(view: View) -> None:
         (Action("Forget", forget, danger=True, applies=lambda row: row["state"] != "living"),)
         if view.may_change
         else (),
-        empty="No node has told of itself yet.",
+        empty="No node has reported yet.",
         search=None,
     )
     await listing.refresh()
     ui.timer(SECONDS_BETWEEN, listing.refresh, immediate=False)
 
 
-def _is_gone(row: Row) -> bool:
-    return bool(row["state"] != "living")
+def _client_column(title: str, text: Callable[[Row], str]) -> Column:
+    return Column(title, lambda row: "" if row["role"] == COORDINATOR else text(row), number=True)
+
+
+def _role(row: Row) -> Cell:
+    is_served = row["coordinator"] and row["state"] == "living"
+    return Cell(row["role"].capitalize(), note=f"via {row['coordinator']}" if is_served else None)
 
 
 def _node_state(row: Row) -> Cell:
@@ -80,23 +88,23 @@ def _node_state(row: Row) -> Cell:
 
 @console_page("/node", "Node")
 async def node(view: View) -> None:
-    """One gateway, which `?name=` names."""
+    """The node that `?name=` names."""
     name = view.query.get("name", "")
     page_head(name)
-    told = ui.element("div").style("display: grid; gap: 14px")
+    content = ui.element("div").style("display: grid; gap: 14px")
 
     async def refresh() -> None:
         with view.telling():
             found = await view.calls.get(f"/nodes/{encode_name(name)}")
-            told.clear()
-            with told:
-                _tell_node(found)
+            content.clear()
+            with content:
+                _show_node(found)
 
     await refresh()
     ui.timer(SECONDS_BETWEEN, refresh, immediate=False)
 
 
-def _tell_node(found: dict[str, Any]) -> None:
+def _show_node(found: dict[str, Any]) -> None:
     authentication = found["authentication"]
     for check in found["failing"]:
         notice(sentence(check["reason"]), "bad")
@@ -104,34 +112,41 @@ def _tell_node(found: dict[str, Any]) -> None:
         notice(sentence(authentication["error"]), "bad")
     with ui.element("div").classes("grid"):
         with ui.element("section").classes("card"):
-            heading(2, "Gateway")
-            facts(_gateway(found))
-        with ui.element("section").classes("card"):
-            heading(2, "Its view of the router")
-            facts(_routing(found["router"]))
+            heading(2, node_kind(found["role"]).capitalize())
+            facts(_details(found))
+        if found["role"] != EDGE:
+            with ui.element("section").classes("card"):
+                heading(2, "Its view of the router")
+                facts(_routing(found["router"]))
     with ui.element("section").classes("card"):
         heading(2, "Counted since it started")
         with ui.element("div").classes("counted"):
             facts([(_spoken(name), f"{count:,}") for name, count in sorted(found["counters"].items())])
 
 
-def _gateway(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
-    authentication = found["authentication"]
-    strategies = [
-        f"{group or 'all others'}: {by.replace('_', ' ')}" for group, by in found["share_strategies"].items()
-    ]
-    return [
+def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
+    details: list[tuple[str, Cell | str]] = [
+        ("Role", _role(found)),
         ("State", _node_state(found)),
         ("Version", found["version"]),
         ("Started", moment(found["started_at_ms"])),
-        *((f"Listens ({kind})", Cell(at, mono=True)) for kind, at in found["listeners"].items()),
-        ("Clients", f"{found['connections']:,}"),
-        ("Subscriptions", f"{found['subscriptions']:,}"),
         ("Processor", f"{found['cpu_percent']:.1f} % of one"),
         ("Memory", size(found["memory_bytes"]) if found["memory_bytes"] else ""),
-        ("Authentication", listed(authentication["providers"]) or "everybody is let in"),
-        ("Share strategies", "; ".join(strategies)),
     ]
+    if found["role"] != COORDINATOR:
+        details += [
+            *((f"Listens ({kind})", Cell(at, mono=True)) for kind, at in found["listeners"].items()),
+            ("Clients", f"{found['connections']:,}"),
+            ("Subscriptions", f"{found['subscriptions']:,}"),
+            (
+                "Authentication",
+                listed(found["authentication"]["providers"]) or "none: all clients are accepted",
+            ),
+        ]
+    if strategies := found["share_strategies"]:
+        shown = (f"{group or 'all others'}: {name.replace('_', ' ')}" for group, name in strategies.items())
+        details.append(("Share strategies", "; ".join(shown)))
+    return details
 
 
 def _routing(router: dict[str, Any]) -> list[tuple[str, Cell | str]]:
@@ -140,7 +155,7 @@ def _routing(router: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     return [
         ("Generation", str(router["generation"] or "")),
         ("Latency", Cell(measured, note=f"99 % within {latency['p99']:.1f} ms") if measured else ""),
-        ("Probes on their way", str(router["outstanding_probes"])),
+        ("Unanswered probes", str(router["outstanding_probes"])),
         ("Backlog", counted(router["backlog"] or 0, "record")),
     ]
 

@@ -14,6 +14,7 @@ from admin.console.recent import Recent
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.words import counted, listed, rate
+from contracts.state_record import COORDINATOR
 
 SECONDS_BETWEEN = 5.0
 """Gateways tell how they are as often."""
@@ -111,7 +112,9 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
 
 def _note(found: dict[str, Any], nodes: Sequence[dict[str, Any]]) -> None:
     _RECENT.add(found)
-    living = {node["node"]: node for node in nodes if node["state"] == "living"}
+    living = {
+        node["node"]: node for node in nodes if node["state"] == "living" and node["role"] != COORDINATOR
+    }
     for name in _BY_NODE.keys() - living.keys():
         del _BY_NODE[name]
     for name, node in living.items():

@@ -21,7 +21,7 @@ from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.house import GATEWAY, NOW, ROUTER, SINK, PlayedParts
+from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, SINK, PlayedParts
 
 
 def shown(played: PlayedParts, width: int = 80) -> list[str]:
@@ -69,6 +69,18 @@ def test_what_is_amiss_stands_out() -> None:
     assert "! Gateway gw3 has not reported for 50 s" in text
     assert "\x1b" not in text
     assert "50 s ago" in text
+
+
+@pytest.mark.parametrize("width", [80, 120])
+def test_roles_are_shown(width):
+    played = whole()
+    played.states.say(EDGE, COORDINATOR)
+    lines = shown(played, width)
+    text = " ".join(" ".join(lines).split())
+    assert "2 gateways, 1 coordinator, 1 edge" in text
+    for part in ("all is well", "gw1 combined living 2", "edge1 edge living 2", "co1 coordinator living"):
+        assert part in text
+    assert max(map(len, lines)) <= width
 
 
 def test_numbers_are_short() -> None:

@@ -55,6 +55,17 @@ def test_steps_become_one_way_whatever_comes_first(order: list[int]) -> None:
     assert "+12.5 ms" in text
 
 
+@pytest.mark.parametrize("order", [[0, 1, 2, 3], [2, 3, 0, 1]])
+def test_a_remote_publish_joins_its_deliveries_by_its_id(order):
+    steps = [WAY[0], step("appended", 1_004.0, uplink=True), *WAY[2:4]]
+    view = TraceView()
+    for number in order:
+        view.take(steps[number] | {"publish": "edge1-1"})
+        assert f"message {'2:17' if 2 in order[: order.index(number) + 1] else 'edge1-1'} " in shown(view)
+    assert len(view.ways) == 1
+    assert "in the edge's uplink" in shown(view)
+
+
 def test_other_messages_are_apart_and_old_ones_make_room() -> None:
     view = TraceView()
     for number in range(MOST_MESSAGES + 3):
@@ -64,7 +75,7 @@ def test_other_messages_are_apart_and_old_ones_make_room() -> None:
     assert len(view.ways) == MOST_MESSAGES + 3
     assert "message 0:2 " not in text
     assert f"message 0:{MOST_MESSAGES + 2} " in text
-    assert "4 steps were not told" in text
+    assert "4 steps were omitted" in text
 
 
 def test_what_clients_chose_stays_text() -> None:

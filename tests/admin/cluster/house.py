@@ -23,6 +23,8 @@ GATEWAY = GatewayState(
     subscriptions=3, messages=Rates(10.0, 20.0, 0.5),
     router=RouterSeen(4, (7, 9), Latency(1.0, 2.0, 3.0, 4), 0, 5, (95, 100)), counters={"publishes": 5},
 )  # fmt: skip
+EDGE = replace(GATEWAY, node="edge1", role="edge", coordinator="co1", router=RouterSeen())
+COORDINATOR = GatewayState("co1", round(1000 * NOW), 5.0, "b3", 1, router=GATEWAY.router, role="coordinator")
 ROUTER = RouterState(round(1000 * NOW), 5.0, "b2", 1, "running", generation=4, routed=(90, 90))
 SINK = SinkState("sluicemq-sink", round(1000 * NOW), 5.0, 1, "running")
 

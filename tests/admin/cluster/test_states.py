@@ -9,7 +9,7 @@ from admin.cluster.states import LIVING, SILENT, STOPPED, StateView
 from contracts import state_record
 from contracts.session_census import Census
 from contracts.state_record import Authentication, RouterSeen, silent_after
-from tests.admin.cluster.house import GATEWAY, NOW, ROUTER, Clock, PlayedParts
+from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, PlayedParts
 
 
 def lives(view: StateView) -> dict[str, str]:
@@ -107,3 +107,30 @@ def test_a_running_gateway_without_authentication_is_a_security_warning() -> Non
     [warning] = found.security_warnings
     assert "gw1 accepts clients on 0.0.0.0:1883 without authentication" in warning
     assert not found.warnings
+
+
+def test_a_cluster_needs_both_roles():
+    states = PlayedParts().states
+
+    def warnings():
+        return [text.partition(":")[0] for text in overview(states.view, None).warnings]
+
+    unserved = ["No coordinator is running, so 1 edge cannot accept clients or forward messages"]
+    states.say(COORDINATOR)
+    assert warnings() == ["No gateway is running."]
+    states.say(EDGE)
+    assert warnings() == []
+    states.say(replace(COORDINATOR, is_stopped=True))
+    assert warnings() == unserved
+    states.clock.now += 60
+    assert warnings() == unserved
+    states.say(GATEWAY)
+    assert warnings() == ["Edge edge1 has not reported for 60 s"]
+
+
+def test_only_an_edge_needs_an_uplink():
+    played = PlayedParts()
+    played.states.say(GATEWAY, EDGE, COORDINATOR)
+    cluster = played.cluster
+    assert cluster.topics.names(cluster.node_roles, "uplink") == ["tbmq.msg.uplink.edge1"]
+    assert {cluster.topics.role(topic.name) for topic in cluster.names.of_edge("edge1")} == {"node"}

@@ -1,88 +1,101 @@
-"""Traces are switched on, and end by themselves."""
-
-from __future__ import annotations
+"""Trace switches, from a coordinator's reader to an edge."""
 
 import asyncio
 import time
 from types import SimpleNamespace
-from typing import Any, cast
 
-from confluent_kafka import Message
+import pytest
 
 from contracts import trace_record
 from contracts.kafka_topics import KafkaTopics
+from contracts.link.port import InboundMessage, Log
 from contracts.trace_record import TraceSwitch
-from edge.gateway.monitoring.tracing.tracer import Tracer
-from edge.gateway.monitoring.tracing.tracing import Tracing
-from kafkaio.appender import Appender
+from coordinator.monitoring.trace_switches import TraceSwitches
+from coordinator.services import Services
+from edge.gateway.tracing.tracing import Tracing
+from kafkaio import Message
 from telemetry.counters import Counters
+from tests.links import FakeLink
 
 
-class Setting:
-    """Traces of a gateway that the test plays."""
+class Coordinator:
+    def __init__(self):
+        self.services, self.counters = Services(), Counters()
+        self.switches = TraceSwitches(self.services, self.counters)
 
-    def __init__(self) -> None:
-        self.placed: list[Tracer | None] = []
-        self.written: list[dict[str, Any]] = []
-        self.counters = Counters()
-        self.changed = asyncio.Event()
-        appender = SimpleNamespace(
-            append=lambda _topic, value, *_: self.written.append(trace_record.decode_step(value))
-        )
-        self.tracing = Tracing(KafkaTopics(), "gw1", cast(Appender, appender), self.counters, self._place)
-
-    def _place(self, tracer: Tracer | None) -> None:
-        self.placed.append(tracer)
-        self.changed.set()
-
-    def switch(self, trace: str, seconds: float, client: str | None = "c1") -> None:
+    def switch(self, trace, seconds):
         until_ms = round((time.time() + seconds) * 1_000) if seconds else 0
-        self.give(*trace_record.encode_switch(TraceSwitch(trace, client, None, until_ms)))
+        self.read(*trace_record.encode_switch(TraceSwitch(trace, "c1", None, until_ms)))
 
-    def give(self, key: bytes, value: bytes) -> None:
-        record = SimpleNamespace(key=lambda: key, value=lambda: value, offset=lambda: 0)
-        self.tracing.take(cast(Message, record))
+    def read(self, key, value):
+        self.switches.take(SimpleNamespace(records=[Message(key=key, value=value, offset=0)]))
 
-
-async def test_on_and_off() -> None:
-    setting = Setting()
-    setting.switch("t", 600)
-    setting.switch("u", 600)
-    assert setting.tracing.active is not None
-    assert [switch.trace for switch in setting.tracing.active.switches] == ["t", "u"]
-    setting.switch("t", 0, None)
-    assert setting.placed[-1] is not None
-    setting.switch("u", 0, None)
-    assert setting.placed[-1] is None
+    def edge(self):
+        self.link = FakeLink(self.services, is_remote=True)
+        tracing = Tracing("gw1", KafkaTopics(), self.link)
+        tracing.start()
+        return tracing
 
 
-async def test_it_ends_by_itself() -> None:
-    setting = Setting()
-    setting.switch("t", 0.05)
-    while setting.tracing.active is not None:
-        setting.changed.clear()
-        await setting.changed.wait()
-    assert setting.placed[-1] is None
+@pytest.fixture
+def coordinator():
+    return Coordinator()
 
 
-async def test_what_is_over_is_not_begun() -> None:
-    setting = Setting()
-    setting.switch("t", -10)
-    assert setting.placed == []
+async def active(tracing):
+    await asyncio.sleep(0)
+    return tracing.active and [switch.trace for switch in tracing.active.switches]
 
 
-async def test_there_are_not_too_many() -> None:
-    setting = Setting()
+async def test_on_and_off(coordinator):
+    coordinator.switch("before", 600)
+    tracing = coordinator.edge()
+    coordinator.switch("after", 600)
+    assert await active(tracing) == ["before", "after"]
+    coordinator.switch("before", 0)
+    assert await active(tracing) == ["after"]
+    tracing.active.received(InboundMessage("a", b"", 0, False, [], "c1"), 0)
+    [step] = coordinator.link.appended
+    assert (step.log, step.key, trace_record.decode_step(step.value)["traces"]) == (
+        Log.TRACE_STEPS,
+        b"gw1",
+        ["after"],
+    )
+    coordinator.switch("after", 0)
+    assert await active(tracing) is None
+
+
+async def test_a_trace_expires(coordinator, monkeypatch):
+    monkeypatch.setattr("coordinator.monitoring.trace_switches.LONGEST_SECONDS", 0.01)
+    tracing = coordinator.edge()
+    coordinator.switch("t", 600)
+    coordinator.switch("expired", -10)
+    assert await active(tracing) == ["t"]
+    await asyncio.sleep(0.02)  # timers fire in order
+    assert tracing.active is None
+    assert await active(coordinator.edge()) is None
+
+
+async def test_a_new_coordinator_replaces_the_traces(coordinator):
+    tracing, successor = coordinator.edge(), Coordinator()
+    coordinator.switch("ended meanwhile", 600)
+    assert await active(tracing)
+    successor.switch("begun meanwhile", 600)
+    coordinator.link.change_coordinator(successor.services)
+    assert await active(tracing) == ["begun meanwhile"]
+
+
+async def test_the_number_of_traces_is_limited(coordinator):
+    tracing = coordinator.edge()
     for number in range(100):
-        setting.switch(str(number), 600)
-    assert setting.tracing.active is not None
-    assert len(setting.tracing.active.switches) == 16
-    setting.tracing.stop()
-    assert setting.tracing.active is None
+        coordinator.switch(str(number), 600)
+    assert len(await active(tracing)) == 16
+    tracing.stop()
+    assert tracing.active is None
 
 
-async def test_poison() -> None:
-    setting = Setting()
-    setting.give(b"t", b"no")
-    assert setting.counters.poison_records == 1
-    assert setting.placed == []
+async def test_a_malformed_switch_is_skipped(coordinator):
+    tracing = coordinator.edge()
+    coordinator.read(b"t", b"no")
+    assert coordinator.counters.poison_records == 1
+    assert await active(tracing) is None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import fields
 
-from edge.gateway.monitoring.metrics.counted import COUNTED, families
 from telemetry.counters import Counters
+from telemetry.node.counted import COUNTED, families
 
 
 def test_each_counter_stands_in_one_metric() -> None:

@@ -1,0 +1,31 @@
+"""`$SYS/brokers`."""
+
+import asyncio
+
+import pytest
+
+from contracts.link.port import Result
+from coordinator.monitoring.node_list import NodeList
+from coordinator.services import Services
+from tests.links import FakeLink
+
+
+@pytest.mark.parametrize(("living", "expected"), [(None, b"gw1"), ({"gw2"}, b"gw1,gw2")])
+async def test_it_is_published_at_the_start_and_when_edges_arrive(living, expected):
+    services, published = Services(), []
+    NodeList("gw1", 60.0, services, lambda: living, published.append).start()
+    first = published.pop()
+    assert (first.topic, first.payload, first.retain) == ("$SYS/brokers", expected, True)
+    first.settle(Result())
+    for node in ("edge2", "edge1"):
+        FakeLink(services, node=node)
+    await asyncio.sleep(0)
+    assert [message.payload for message in published] == [b"edge1,edge2," + expected]
+
+
+async def test_an_interval_of_zero_disables_it():
+    services, published = Services(), []
+    NodeList("gw1", 0, services, lambda: None, published.append).start()
+    FakeLink(services)
+    await asyncio.sleep(0)
+    assert published == []

@@ -1,0 +1,35 @@
+"""A remote edge's `router` check."""
+
+import asyncio
+
+from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
+from contracts.link.publishing import AwaitRouter, RouterAnswered
+from coordinator.services import Services
+from edge.gateway.monitoring import remote_status
+from tests.links import FakeLink
+
+
+async def test_it_follows_the_coordinator(monkeypatch, capsys):
+    monkeypatch.setattr(remote_status, "INTERVAL", 0.001)
+    now, link, awaiting = 0.0, FakeLink(is_remote=True), []
+    status = remote_status.RemoteStatus("edge1", link, lambda: now)
+    status.start()
+    await asyncio.sleep(0.01)  # timers fire in order
+    status.stop()
+    assert [type(query) for query, _ in link.unanswered] == [GetCoordinatorStatus, AwaitRouter]
+    assert "not answered a probe yet" in status.router_failure().reason
+    now = remote_status.UNANSWERED_SECONDS + 1
+    assert "no coordinator answers" in status.router_failure().reason
+
+    services = Services()
+    services.on_query(GetCoordinatorStatus, lambda _, __, answer: answer(CoordinatorStatus("co2", "down")))
+    services.on_query(AwaitRouter, lambda _, __, answer: awaiting.append(answer))
+    link.change_coordinator(services)
+    await asyncio.sleep(0)
+    assert (status.coordinator, status.router_failure().reason) == ("co2", "down")
+    assert "ROUTED" not in capsys.readouterr().out
+
+    awaiting.pop()(RouterAnswered())
+    await asyncio.sleep(0)
+    assert status.router_failure() is None
+    assert "ROUTED" in capsys.readouterr().out
