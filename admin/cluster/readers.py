@@ -10,11 +10,9 @@ from admin.cluster.overview import UNKNOWN, life_of, summary
 from admin.cluster.sinks import Sinks
 from admin.cluster.states import LIVING, StateView
 from contracts import session_census
+from contracts.consumer_groups import group_name, intake_group, schedulers_group, sessions_group, shares_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from coordinator.delayed.scheduler import schedulers_group
-from coordinator.sessions.membership import group_of
-from coordinator.shares.dispatcher import dispatchers_group
 
 ROUTER = "router"
 
@@ -37,7 +35,7 @@ class Reader:
 
     name: str
     kind: str
-    """`sessions`, `shares`, `delayed`, `application_share`, `router`, `sink` or `other`."""
+    """`sessions`, `shares`, `delayed`, `intake`, `forwarding`, `application_share`, `router`, `sink` or `other`."""
     state: str
     members: list[str] | None
     """Null for the router and for sinks, which are no consumer groups."""
@@ -82,7 +80,7 @@ class Readers:
     def census(self) -> Census:
         """How many sessions there are in the whole cluster."""
         total = Census()
-        for group in self._kafka.groups([group_of(self._names.prefix)]):
+        for group in self._kafka.groups([sessions_group(self._names.prefix)]):
             for (topic, _), (_, metadata) in group.offsets.items():
                 if topic == self._names.session_requests:
                     total += session_census.decode(metadata)
@@ -92,9 +90,11 @@ class Readers:
         """What a consumer group does."""
         prefix = self._names.prefix
         kinds = {
-            group_of(prefix): "sessions",
-            dispatchers_group(prefix): "shares",
+            sessions_group(prefix): "sessions",
+            shares_group(prefix): "shares",
             schedulers_group(prefix): "delayed",
+            intake_group(prefix): "intake",
+            group_name("forwarders", prefix): "forwarding",
         }
         if name in kinds:
             return kinds[name]

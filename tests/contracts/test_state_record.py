@@ -52,7 +52,8 @@ def test_golden_bytes() -> None:
         b'"router":{"generation":4,"table_version":[7,9],"latency_ms":{"last":1.0,"p50":2.0,"p99":3.0,"probes":4},'
         b'"outstanding_probes":0,"backlog":5,"routed":[6]},"authentication":{"providers":["basic"],"source":"database","error":null},'
         b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
-        b'"unauthenticated_listeners":[]}'
+        b'"unauthenticated_listeners":[],'
+        b'"role":"combined","coordinator":null,"peak_connections":0}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"
@@ -129,3 +130,27 @@ def test_percentiles() -> None:
         99.0,
         3.0,
     )
+
+
+EDGE = GatewayState("edge1", 1, 5.0, "boot", 1, role="edge")
+
+
+def test_a_record_without_a_role_is_a_combined_gateway():
+    value = b'{"node":"gw1","at_ms":1,"interval_s":5,"boot":"b","started_at_ms":1}'
+    assert state_record.decode(b"gateway/gw1", value).role == "combined"
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        replace(EDGE, node="edge2"),
+        replace(EDGE, role="combined"),
+        replace(EDGE, router=RouterSeen(routed=(1 << 40,))),
+        replace(EDGE, share_strategies={"": "sticky"}),
+        RouterState(1, 5.0, "boot", 1, "running"),
+    ],
+)
+def test_an_edge_reports_only_its_own_state(state):
+    state_record.validate_edge_state("edge1", *state_record.encode(EDGE))
+    with pytest.raises(RecordError, match="edge edge1 reported"):
+        state_record.validate_edge_state("edge1", *state_record.encode(state))

@@ -60,3 +60,12 @@ def test_what_it_wants() -> None:
     assert not both.wants("c2", "a/b/c")
     assert not TraceSwitch("t", "c1", None, 1).wants("c2", "a")
     assert not TraceSwitch("t", None, "#", 1).wants("c1", "$SYS/a")
+
+
+@pytest.mark.parametrize(
+    "field", [{"kafka": {"at_ms": 1}}, {"kafka": 1}, {"publish": []}, {"left_out": "x"}, {"at_ms": 1e30}]
+)
+def test_a_step_that_cannot_be_displayed_is_rejected(field):
+    step = {"step": "routed", "node": "edge1", "at_ms": 1, "traces": ["t"]}
+    with pytest.raises(RecordError):
+        trace_record.decode_step(trace_record.encode_step(step | field))

@@ -15,9 +15,9 @@ from admin.cluster.sinks import SinkUrls
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import topic_administration
 from contracts import session_census, state_record
+from contracts.consumer_groups import sessions_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from coordinator.sessions.membership import group_of
 from tests.admin.cluster.house import GATEWAY, ROUTER
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually
@@ -75,9 +75,9 @@ async def test_states_are_followed_and_forgotten(
 
 def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) -> None:
     produce(kafka, names.publishes, *((b"a/b", b"x" * 100) for _ in range(5)))
-    listed = cluster.topics.names(["gw1"])
-    assert listed == cluster.topics.names([])
-    described = {one.name: one for one in cluster.topics.describe(listed, ["gw1"])}
+    listed = cluster.topics.names({"gw1": "combined"})
+    assert listed == cluster.topics.names({})
+    described = {one.name: one for one in cluster.topics.describe(listed, {"gw1": "combined"})}
     assert {name: one.differences for name, one in described.items() if one.differences} == {}
     publishes = described[names.publishes]
     assert (publishes.role, publishes.partitions, publishes.records, publishes.replicas) == (
@@ -90,13 +90,13 @@ def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) 
     assert publishes.retention_ms == 7 * 86_400_000
     assert described[names.states].is_compacted
     assert {one.role for one in described.values()} >= {"node", "sessions", "states", "historical"}
-    [missing] = cluster.topics.describe([names.downlink("gw2")], ["gw2"])
+    [missing] = cluster.topics.describe([names.downlink("gw2")], {"gw2": "combined"})
     assert (missing.partitions, missing.differences[0].found) == (0, "missing")
 
 
 def test_readers(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) -> None:
     produce(kafka, names.session_requests, *((b"c", b"{}") for _ in range(5)))
-    group = group_of(names.prefix)
+    group = sessions_group(names.prefix)
     consumer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": group})
     place = TopicPartition(names.session_requests, 0, 3, session_census.encode(Census(12, 4)))
     consumer.commit(offsets=[place], asynchronous=False)

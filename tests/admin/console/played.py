@@ -27,7 +27,7 @@ from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import GATEWAY, ROUTER, SINK, PlayedParts
+from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, ROUTER, SINK, PlayedParts
 
 SECONDS_BETWEEN = 2.0
 """So often do parts say how they are."""
@@ -92,7 +92,9 @@ def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[Failin
     listeners = {"tcp": "127.0.0.1:1884", "ws": "127.0.0.1:8085"}
     other = replace(gateway, node="gw2", listeners=listeners, connections=30)
     parts.states.say(
-        parts.other("gw3", at_ms=round(time.time() * 1000), started_at_ms=began_ms, is_stopped=True)
+        parts.other("gw3", at_ms=round(time.time() * 1000), started_at_ms=began_ms, is_stopped=True),
+        replace(COORDINATOR, started_at_ms=began_ms, is_stopped=True),
+        replace(EDGE, started_at_ms=began_ms, is_stopped=True),
     )
     exposed = ("0.0.0.0:1883",) if failing else ()
     for number in range(10**9):

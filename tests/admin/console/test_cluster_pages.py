@@ -125,8 +125,17 @@ def test_the_history_and_the_cluster(visit: Visit) -> None:
     expect(chart.locator("svg path").first).to_be_attached()
     visitor.go("/nodes")
     expect(visitor.row("gw3")).to_contain_text("Stopped")
+    for node, role in (("gw1", "Combined"), ("edge1", "Edge"), ("co1", "Coordinator")):
+        expect(visitor.row(node)).to_contain_text(role)
     page.get_by_role("link", name="gw1").click()
     expect(page.get_by_text("Counted since it started")).to_be_visible()
+    for node, shown, hidden in (
+        ("edge1", "Listens", "view of the router"),
+        ("co1", "view of the router", "Listens"),
+    ):
+        visitor.go(f"/node?name={node}")
+        expect(page.get_by_text(shown)).to_be_visible()
+        expect(page.get_by_text(hidden)).to_have_count(0)
     visitor.go("/kafka-topics")
     page.get_by_label("Search by name").fill("tbmq.msg.all")
     visitor.button("Settings: tbmq.msg.all").click()
