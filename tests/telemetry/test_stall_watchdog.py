@@ -11,18 +11,19 @@ from telemetry.stall_watchdog import StallWatchdog
 
 async def test_a_late_look_counts_as_away_once() -> None:
     now, away = [100.0], []
-    pulse = StallWatchdog(5.5, lambda: away.append(now[0]), lambda: now[0])
+    watchdog = StallWatchdog(5.5, lambda: now[0])
+    watchdog.on_frozen(lambda: away.append(now[0]))
     now[0] = 105.4
-    pulse.check()
+    watchdog.check()
     assert not away
     now[0] = 105.6
-    pulse.check()
-    pulse.check()
+    watchdog.check()
+    watchdog.check()
     assert away == [105.6]
     now[0] = 111.2
-    pulse.check()
+    watchdog.check()
     assert away == [105.6, 111.2]
-    pulse.stop()
+    watchdog.stop()
 
 
 @pytest.mark.parametrize(("steps", "freezes"), [([1] * 20, 0), ([1, 18, 1], 1)], ids=["busy", "frozen"])
@@ -39,9 +40,18 @@ async def test_a_blocked_loop_counts_only_if_threads_stopped_too(monkeypatch, st
                 finished.set()
         return now[0]
 
-    pulse = StallWatchdog(5.5, lambda: frozen.append(now[0]), clock)
+    watchdog = StallWatchdog(5.5, clock)
+    watchdog.on_frozen(lambda: frozen.append(now[0]))
     assert finished.wait(10)  # blocks the loop
-    pulse.check()
-    pulse.stop()
+    watchdog.check()
+    watchdog.stop()
     assert len(frozen) == freezes
-    assert pulse.still_for > 19
+
+
+async def test_without_a_limit_no_freeze_is_reported():
+    frozen = []
+    watchdog = StallWatchdog(None, iter([0, 3_600]).__next__)
+    watchdog.on_frozen(lambda: frozen.append(True))
+    watchdog.check()
+    watchdog.stop()
+    assert not frozen

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from contracts.session_event import Granted, InboundExchange, Refused, Subscription, encode
-from coordinator.sessions.answers import parts_of, portions_of
+from contracts.session_subscriptions import portions_of
+from coordinator.sessions.answers import parts_of
 
 
 def test_a_small_answer_is_one() -> None:

@@ -6,9 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from contracts.consumer_groups import sessions_group
+from coordinator.errors import DuplicateNodeError
 from coordinator.sessions import node_id
-from coordinator.sessions.membership import RECOVERY, Absences, group_of, member_name
-from edge.gateway.errors import DuplicateNodeError
+from coordinator.sessions.membership import RECOVERY, Absences
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupMembers
 
@@ -16,7 +17,7 @@ ME, OTHER, AGAIN = ("gw1", "a"), ("gw2", "b"), ("gw2", "c")
 
 
 def group(*members, coordinator=1, is_stable=True):
-    return GroupMembers(frozenset(map(member_name, members)), coordinator, is_stable)
+    return GroupMembers(frozenset(map(":".join, members)), coordinator, is_stable)
 
 
 @pytest.fixture
@@ -58,9 +59,8 @@ def test_after_kafka_trouble_gateways_get_time_to_rejoin(absences, trouble):
 
 
 def test_names():
-    assert group_of("tbmq") == "sluicemq-sessions"
-    assert group_of("x") == "sluicemq-sessions-x"
-    assert member_name(ME) == "gw1:a"
+    assert sessions_group("tbmq") == "sluicemq-sessions"
+    assert sessions_group("x") == "sluicemq-sessions-x"
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ class Setting:
     def __init__(self, sessions: int = 0, applications: int = 0) -> None:
         self.quotas = Quotas(sessions, applications)
         self.ownership = Ownership(quotas=self.quotas)
-        self.quotas.here = lambda: self.ownership.census
+        self.elsewhere = Census()
         self.number = 0
 
     def connect(
@@ -35,7 +35,7 @@ class Setting:
         """The reason code of a refusal; None for a grant, -1 while somebody else has to go first."""
         self.number += 1
         event = ConnectRequested("gw1", "boot", f"c{self.number}", clean, expiry, 5, type, 0)
-        effects = self.ownership.apply(client_id, event, 0)
+        effects = self.ownership.apply(client_id, event, 0, self.elsewhere)
         answers = [effect.answer for effect in effects if isinstance(effect, Answer)]
         own = [answer for answer in answers if answer.connection == event.connection]
         if not own:
@@ -53,7 +53,7 @@ class Setting:
 
 def test_who_has_a_session_may_come_back_and_others_wait_for_room() -> None:
     setting = Setting(sessions=3)
-    setting.quotas.elsewhere = Census(1)
+    setting.elsewhere = Census(1)
     assert [setting.connect(client) for client in ("a", "b", "c")] == [None, None, 0x97]
     assert setting.ownership.census == Census(2)
     setting.end("a")
@@ -64,7 +64,7 @@ def test_who_has_a_session_may_come_back_and_others_wait_for_room() -> None:
     assert isinstance(granted, Granted)
     setting.ownership.apply("b", ConnectionEnded("gw1", "boot", "c2", 0, 0), 0)
     assert setting.connect("c") is None
-    setting.quotas.elsewhere = Census(0)
+    setting.elsewhere = Census(0)
     assert setting.connect("d", expiry=0) is None
     assert setting.connect("e", expiry=0) == 0x97
     setting.end("d")

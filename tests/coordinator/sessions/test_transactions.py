@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import TopicPartition
@@ -11,7 +12,6 @@ from confluent_kafka import TopicPartition
 from contracts import command_answer, session_event, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.kafka_topics import KafkaTopics, subscription_partition
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.session_census import Census
 from contracts.session_event import Subscription
 from coordinator.sessions.effects import Answer, Effect, Reply, Subscribe
@@ -48,10 +48,13 @@ def commit(brokers, monkeypatch):
     monkeypatch.setattr(destinations, "_ELECTION", 0.0)
     monkeypatch.setattr(destinations, "_LOOKUP", 60.0)
     kafka = brokers.bootstrap
+    context = SimpleNamespace(
+        kafka=kafka, topics=TOPICS, destinations=Destinations(kafka), partitions={TOPICS.subscriptions: 4}
+    )
     owned = SimpleNamespace(number=0, next_offset=7, ownership=SimpleNamespace(census=Census(1)))
     with (
         closing(new_consumer(kafka)) as group,
-        closing(Transactions(kafka, TOPICS, TopicPartitioner(DEFAULT_RULES, 1), Destinations(kafka))) as work,
+        closing(Transactions(context, Mock(), Mock())) as work,
     ):
         batch = GroupBatch(
             {0: owned}, {}, {0: fencing_producer(kafka, "id")}, group.consumer_group_metadata()

@@ -96,13 +96,13 @@ async def test_no_one_takes_over_a_session_before_it_has_proven_who_it_is() -> N
     provider.answers[0].set_result(SUCCESS)
     await until(lambda: len(house.said) == 1)
     house.grant()
-    victim = house.clients.connected("victim")
+    victim = house.registry.connected("victim")
     thief = house.connect("victim")
     await provider.until_asked(2)
-    assert house.clients.connected("victim") is victim
+    assert house.registry.connected("victim") is victim
     provider.answers[1].set_result(Failure("wrong"))
     await until(lambda: house.state(thief) is State.CLOSED)
-    assert house.clients.connected("victim") is victim
+    assert house.registry.connected("victim") is victim
 
 
 async def test_the_newest_of_one_client_id_wins_whichever_is_judged_first() -> None:

@@ -132,7 +132,9 @@ async def open_listeners(**settings: Any) -> AsyncIterator[tuple[Doorman, Listen
     ports = {"port": 0, "tls_port": 0, "ws_port": 0, "wss_port": 0}
     config = GatewayConfig(node="gw1", kafka="none", **(ports | settings))
     doorman = Doorman(ServerLimits(connect_timeout=config.connect_timeout))
-    listeners = Listeners(config, doorman.over_tcp, doorman.counters)
+    listeners = Listeners(
+        config, doorman.over_tcp, doorman.counters, config.max_packet_size, config.connection_rates
+    )
     await listeners.open()
     try:
         yield doorman, listeners

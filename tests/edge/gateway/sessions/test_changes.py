@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from contracts import command_answer
 from contracts.command_answer import DONE, MOVED, CommandAnswer
+from contracts.link.port import Log
 from contracts.session_event import ChangeWanted, Subscription
 from edge.gateway.connections.connection import Connection
 from edge.gateway.sessions.changes import Changes
@@ -22,22 +23,20 @@ Answer = Callable[[list[int]], None]
 class House:
     """Changes, with the subscribing and Kafka played."""
 
-    def __init__(self, *, takes: bool = True) -> None:
+    def __init__(self) -> None:
         self.asked: list[tuple[Any, Answer]] = []
         self.answers: list[CommandAnswer] = []
-        self._takes = takes
+        self.registry = {"c": connection(), "closed": connection(State.CLOSED)}
         subscribing: Any = SimpleNamespace(subscribe=self.ask, unsubscribe=self.ask)
-        self.changes = Changes("answers", cast(Any, SimpleNamespace(append=self.append)), subscribing)
+        self.changes = Changes(self, self.registry, subscribing)
 
     def ask(
         self, _connection: Connection, event: SubscribeReceived | UnsubscribeReceived, answer: Answer
     ) -> None:
         self.asked.append((event.packet, answer))
 
-    def append(self, topic: str, value: bytes, key: bytes, *_: object) -> None:
-        if not self._takes:
-            raise BufferError
-        assert topic == "answers"
+    def append(self, log, key, value):
+        assert log is Log.COMMAND_ANSWERS
         self.answers.append(command_answer.decode(key, value))
 
 
@@ -50,7 +49,7 @@ TWO = (Subscription("a", 1, True, True, 2, 7), Subscription("b", 2))
 
 def test_it_is_answered_in_order_when_all_is_durable() -> None:
     house = House()
-    house.changes.change(connection(), ChangeWanted("id", "c", "k", TWO, ("x", "y")))
+    house.changes.apply(ChangeWanted("id", "c", "k", TWO, ("x", "y")))
     (first, tell_first), (second, tell_second), (gone, tell_gone) = house.asked
     assert isinstance(first, Subscribe)
     [one] = first.subscriptions
@@ -69,11 +68,7 @@ def test_it_is_answered_in_order_when_all_is_durable() -> None:
 
 def test_who_is_not_here_is_to_be_looked_for_again() -> None:
     house = House()
-    for absent in (None, connection(State.CLOSED)):
-        house.changes.change(absent, ChangeWanted("id", "c", "k", TWO))
+    for absent in ("unknown", "closed"):
+        house.changes.apply(ChangeWanted("id", absent, "k", TWO))
     assert house.answers == [CommandAnswer("k", MOVED)] * 2
     assert house.asked == []
-
-
-def test_where_kafka_is_behind_nothing_breaks() -> None:
-    House(takes=False).changes.change(None, ChangeWanted("id", "c", "k", TWO))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from contracts.session_event import (
     NEVER,
-    ChangeWanted,
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
@@ -22,8 +22,11 @@ from contracts.session_event import (
 from contracts.will_record import Will as KeptWill
 from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
+from edge.gateway.connections.registry import ConnectionRegistry
+from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.limits.longest import Longest
-from edge.gateway.sessions.clients import Clients, Surroundings
+from edge.gateway.sessions.clients import Clients
+from edge.gateway.settings.client_types import ClientTypes
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import ConnAck, Connect, Disconnect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
@@ -33,6 +36,7 @@ from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from telemetry.counters import Counters
 from tests.edge.mqtt.test_reading import read_all
+from tests.links import FakeLink
 
 if TYPE_CHECKING:
     from edge.mqtt.inflight import Session
@@ -43,10 +47,7 @@ V5 = ProtocolVersion.V5
 class House:
     """A gateway's clients, and all that they had to say."""
 
-    def __init__(
-        self, persistence: bool = True, longest: Longest | None = None,
-        change: Callable[[Connection | None, ChangeWanted], None] = lambda _connection, _wanted: None,
-    ) -> None:  # fmt: skip
+    def __init__(self, persistence=True, longest=None, *, is_remote=False):
         self.said: list[SessionEvent] = []
         self.wills: list[bytes] = []
         self.published_wills: list[Publish] = []
@@ -55,16 +56,19 @@ class House:
         self.is_slow = False
         self.has_fed = True
         self.unfinished: list[Callable[[], None]] = []
-        around = Surroundings(
-            lambda _, event: self.said.append(event),
-            self.publish,
-            self.leave,
-            self.detach,
-            self.resume,
-            change=change,
+        self.link, self.registry = FakeLink(is_remote=is_remote), ConnectionRegistry()
+        config = SimpleNamespace(
+            node="gw1", client_types=ClientTypes(), longest_sessions=longest or Longest()
         )
-        self.clients = Clients(("gw1", "boot"), Counters(), around, persistence=persistence, longest=longest)
+        context = SimpleNamespace(
+            config=config, boot="boot", counters=Counters(), link=self.link, has_store=persistence
+        )
+        self.clients = Clients(context, self.registry, self, self, self)
         self.outbox = Outbox()
+
+    def send(self, client_id, event):
+        self.said.append(event)
+        SessionEvents(self.link).send(client_id, event)
 
     def may_drain(self, _connection):
         return True
@@ -209,7 +213,7 @@ async def test_who_comes_without_an_id_gets_one_of_its_own(version: ProtocolVers
         assert isinstance(connack, ConnAck)
         told = connack.properties.assigned_client_identifier
         assert told == (connection.client_id if version is V5 else None)
-        assert house.clients.connected(connection.client_id) is connection
+        assert house.registry.connected(connection.client_id) is connection
 
 
 @pytest.mark.mqtt(v5="4.12.0-1")
@@ -274,7 +278,7 @@ async def test_who_leaves_while_waiting_is_reported() -> None:
     connection.eof_received()
     assert house.words() == ["ConnectRequested", "ConnectionEnded"]
     house.grant()  # it comes too late
-    assert len(house.clients) == 0
+    assert len(house.registry) == 0
 
 
 @pytest.mark.parametrize(
@@ -351,7 +355,7 @@ async def test_a_will_that_waits_is_left_to_the_owner_when_the_client_comes_back
     assert house.wills == []
     assert isinstance(house.said[1], ConnectionEnded)
     assert (house.said[1].will_delay, house.said[1].is_will_left) == (0, True)
-    assert len(house.clients) == 0
+    assert len(house.registry) == 0
 
 
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8")
@@ -394,7 +398,7 @@ async def test_closing_sends_everybody_away_and_leaves_the_wills_that_wait() -> 
     await house.clients.close(1.0)
     assert house.wills == [b"gone", b"gone"]
     assert left(house) == [True, True, False, False, False]
-    assert len(house.clients) == 0
+    assert len(house.registry) == 0
 
 
 async def test_what_is_under_way_when_it_closes_is_left_as_well() -> None:
@@ -511,14 +515,3 @@ async def test_an_administrators_word_ends_a_connection_and_says_so() -> None:
     [told] = read_all(connection.core.data_to_send(), V5)
     assert told == Disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
     assert house.words() == ["ConnectionEnded"]
-
-
-async def test_who_is_to_be_changed_is_looked_for_here() -> None:
-    changed: list[tuple[Connection | None, ChangeWanted]] = []
-    house = House(change=lambda connection, wanted: changed.append((connection, wanted)))
-    connection = house.connected()
-    assert connection.handle is not None
-    for id, found in ((connection.handle.id, connection), ("unknown", None)):
-        wanted = ChangeWanted("id", id, "k", (Subscription("a"),))
-        house.clients.change_wanted(wanted)
-        assert changed.pop() == (found, wanted)

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from contracts.link.port import Result
 from contracts.session_event import WillBegun
 from edge.gateway.connections.connection import Connection
 from edge.gateway.sessions.will_publishing import WillPublishing
@@ -53,7 +54,7 @@ def stage() -> Stage:
 def test_the_owner_knows_before_the_will_is_on_its_way(stage: Stage) -> None:
     stage.publish()
     assert stage.happened == ["told"]
-    stage.durable[0](None, None)
+    stage.durable[0](Result())
     assert stage.happened == ["told", "submitted", "called back"]
     assert not stage.client.is_will_left
 
@@ -68,6 +69,13 @@ def test_who_has_stood_still_leaves_the_will(stage: Stage) -> None:
 def test_who_has_stood_still_meanwhile_leaves_the_will(stage: Stage) -> None:
     stage.publish()
     stage.has_stood_still = True
-    stage.durable[0](None, None)
+    stage.durable[0](Result())
     assert stage.happened == ["told", "called back"]
+    assert stage.client.is_will_left
+
+
+def test_a_will_whose_announcement_is_rejected_is_left_to_the_owner(stage):
+    stage.publish()
+    stage.durable[0](Result("rejected"))
+    assert "submitted" not in stage.happened
     assert stage.client.is_will_left

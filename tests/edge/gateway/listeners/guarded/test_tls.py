@@ -203,7 +203,7 @@ async def test_listening_tells_all(settings: dict[str, Any]) -> None:
     every = settings | {"tcp_enabled": True, "ws_enabled": True, "wss_enabled": True}
     config = GatewayConfig(node="gw1", kafka="none", port=0, tls_port=0, ws_port=0, wss_port=0, **every)
     doorman = Doorman(ServerLimits())
-    listeners = Listeners(config, doorman.over_tcp, doorman.counters)
+    listeners = Listeners(config, doorman.over_tcp, doorman.counters, config.max_packet_size)
     where = await listeners.open()
     assert listeners.tls
     assert listeners.websocket
@@ -217,7 +217,7 @@ async def test_listening_tells_all(settings: dict[str, Any]) -> None:
     }
     taken = GatewayConfig(node="gw2", kafka="none", port=0, tls_port=listeners.tls[1], **settings)
     with pytest.raises(OSError, match="in use") as raised:
-        await Listeners(taken, doorman.over_tcp, doorman.counters).open()
+        await Listeners(taken, doorman.over_tcp, doorman.counters, taken.max_packet_size).open()
     assert raised.value.filename == f"127.0.0.1:{listeners.tls[1]}"
     listeners.close()
 
@@ -229,4 +229,4 @@ def test_a_listener_without_certificate_says_so() -> None:
     ):
         config = GatewayConfig(node="gw1", kafka="none", **cast(Any, {enabled: True}))
         with pytest.raises(CertificateFilesError, match=words):
-            Listeners(config, lambda: pytest.fail("nobody comes"), Counters())
+            Listeners(config, lambda: pytest.fail("nobody comes"), Counters(), config.max_packet_size)

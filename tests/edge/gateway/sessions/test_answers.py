@@ -2,23 +2,20 @@
 
 from unittest.mock import Mock
 
-from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import Granted, Subscription, encode
 from coordinator.sessions.answers import parts_of
-from edge.gateway.sessions import requests
+from edge.gateway.sessions.answers import Answers
 from kafkaio import Message
-from telemetry.counters import Counters
 from tests.edge.gateway.access.house import until
 
 
-async def test_one_large_part_per_iteration(monkeypatch):
-    monkeypatch.setattr(requests, "from_end", Mock())
-    monkeypatch.setattr(requests, "LogReader", Mock())
-    reader, granted = requests.Requests("", KafkaTopics(), "gw1", Mock(), Counters(), Mock()), []
-    reader.start(Mock(granted=granted.append))
+async def test_one_large_part_per_iteration():
+    context, granted = Mock(), []
+    Answers(context, Mock(granted=granted.append), Mock())
+    _, take = context.control.follow.call_args.args
     parts = parts_of(Granted("id", "c", True, 9, tuple(Subscription(f"{n:0100}") for n in range(4_000))))
     for batch in (parts[:2], parts[2:]):
-        reader._take(Mock(records=[Message(topic="answers", value=encode(part)) for part in batch]))
+        take([Message(topic="answers", value=encode(part)) for part in batch])
     assert len(granted) == 1
     await until(lambda: len(granted) == len(parts))
     assert granted == parts

@@ -1,0 +1,108 @@
+"""Leases as a sign of life (I8), and the fencing of edges that do not release a connection (I14)."""
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.link import messages
+from contracts.link.envelope import read_envelope
+from contracts.link.leases import EdgeRecord, Fence, encode_edge
+from coordinator.errors import DuplicateNodeError
+from coordinator.sessions import fences, leases, liveness
+from coordinator.sessions.node_id import check_not_leased
+from kafkaio import Message
+from kafkaio.batches import Batch
+from tests.coordinator.sessions.test_membership import ME, OTHER, group
+
+EDGE = ("edge1", "e")
+
+
+class Cluster:
+    """Real `Leases` and `Liveness` on a fake log, group and clock."""
+
+    def __init__(self, monkeypatch):
+        self.now, self.read, self.hidden, self.members = 100.0, 0, 0, [ME]
+        for module in (leases, liveness):
+            monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: self.now))
+        monkeypatch.setattr(leases, "_CATCH_UP", 0)
+        monkeypatch.setattr(leases.Offsets, "ends", lambda *_: {0: self.read + self.hidden})
+        self.leases = leases.Leases("unused", "edges", 1)
+        self.liveness = liveness.Liveness(Mock(describe=lambda: group(*self.members)), self.leases, ME)
+        self.liveness.watch(frozenset([EDGE]))
+
+    def lease(self, boot="e", lease_ms=60_000, **fields):
+        self.write(encode_edge(EdgeRecord(boot, lease_ms, **fields)))
+
+    def write(self, value):
+        record = Message(topic="edges", partition=0, offset=self.read, key=b"edge1", value=value)
+        self.read, self.hidden = self.read + 2, 0  # with the commit marker
+        self.leases._take(Batch([record], {("edges", 0): self.read}))
+
+    def lost(self):
+        self.liveness.check()
+        self.now += 100
+        self.liveness.check()
+        return self.liveness.take_lost()
+
+
+@pytest.fixture
+def fake(monkeypatch):
+    return Cluster(monkeypatch)
+
+
+@pytest.mark.parametrize("end", [{"lease_ms": 0}, {"boot": "restarted"}])
+def test_an_edge_is_lost_only_when_its_lease_ends(fake, end):
+    fake.lease()
+    fake.write(b"not JSON")
+    assert fake.lost() == set()
+    assert (fake.liveness.members, fake.liveness.living) == ({"gw1"}, {"gw1", "edge1"})
+    fake.lease(**end)
+    assert fake.lost() == {EDGE}
+
+
+def test_an_open_transaction_loses_no_edge_and_hides_no_lost_gateway(fake):
+    fake.hidden, fake.members = 2, [ME, OTHER]
+    fake.liveness.watch(frozenset([EDGE, OTHER]))
+    assert fake.lost() == set()
+    fake.members = [ME]
+    assert fake.lost() == {OTHER}
+    fake.lease()
+    assert fake.lost() == {OTHER}
+
+
+def test_an_edge_is_responsive_from_its_lease_until_it_stalls(fake):
+    nodes = {"gw1", "edge1"}
+    fake.liveness.check()
+    fake.lease()
+    assert fake.liveness.responsive(nodes) == nodes
+    fake.now += 21
+    fake.lease(fenced={"c"})  # not written by the edge
+    assert fake.liveness.responsive(nodes) == {"gw1"}
+    fake.lease(sequence=1)
+    assert fake.liveness.responsive(nodes) == nodes
+
+
+async def test_a_leased_node_id_is_rejected(fake):
+    fake.lease()
+    await check_not_leased(fake.leases, "gw1")
+    with pytest.raises(DuplicateNodeError, match="edge1 is leased"):
+        await check_not_leased(fake.leases, "edge1")
+
+
+def test_only_overdue_connections_of_edges_are_fenced(fake, monkeypatch):
+    produce, topics = Mock(side_effect=[BufferError, None]), KafkaTopics()
+    monkeypatch.setattr(fences, "new_producer", lambda *_: Mock(produce=produce))
+    fake.lease()
+    fencing = fences.Fences("unused", topics, fake.leases)
+    contested = {f"at-{node}": Mock(node=node, boot=boot, connection="c") for node, boot in (EDGE, OTHER)}
+    for now, attempts in ((0, 0), (1.9, 0), (2, 1), (6.9, 1), (7, 2)):
+        fencing.update(contested, now)
+        assert produce.call_count == attempts
+    topic, value, *_ = produce.call_args.args
+    assert (topic, messages.decode(Fence, value)) == (topics.uplink("edge1"), Fence("at-edge1", "c"))
+    assert read_envelope(produce.call_args.kwargs["headers"]).boot == "e"
+    fencing.update({}, 8)
+    fencing.update(contested, 60)  # a later takeover has its own timeout
+    assert produce.call_count == 2
