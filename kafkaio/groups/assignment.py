@@ -13,6 +13,7 @@ from typing import Generic
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
+from kafkaio.batches import Batch
 from kafkaio.clients import new_consumer
 from kafkaio.groups.members import committed_offsets
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, State, Takeover
@@ -92,14 +93,15 @@ class Assignment(Generic[State]):
             self._discard(number)
         self.add(affected)
 
-    def batch(self, records: Iterable[Message]) -> GroupBatch[State]:
+    def batch(self, polled: Batch) -> GroupBatch[State]:
         """A batch of polled records. Those of a paused partition are dropped, and fetched again after its seek."""
         found: dict[int, list[Message]] = {}
-        for record in records:
+        for record in polled.records:
             found.setdefault(record.partition() or 0, []).append(record)
+        fetching = [number for number, slot in self._slots.items() if slot.is_fetching]
         return GroupBatch(
             self.states,
-            {n: found[n] for n, slot in self._slots.items() if slot.is_fetching and n in found},
+            {n: found[n] for n in fetching if n in found},
             {
                 n: slot.loaded[1]
                 for n, slot in self._slots.items()
@@ -107,6 +109,7 @@ class Assignment(Generic[State]):
             },
             self._consumer.consumer_group_metadata(),
             self._spec.kafka,
+            {n: end for (_, n), end in polled.ends.items() if n in fetching},
         )
 
     def pause(self) -> None:

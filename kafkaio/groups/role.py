@@ -38,6 +38,8 @@ class GroupSpec:
     """Whether every transaction carries the group's offsets; otherwise only the transactional id fences."""
     fetches: bool = True
     """If False, partitions are assigned and loaded but stay paused; the role reads them itself."""
+    with_ends: bool = False
+    """Whether batches report the ends of partitions."""
     retriable: tuple[type[Exception], ...] = ()
     """The role's expected failures besides Kafka's; they are logged without a traceback."""
 
@@ -100,8 +102,11 @@ class GroupBatch(Generic[State]):
         producers: Mapping[int, Producer],
         group: object,
         kafka: Kafka | None = None,
+        ends: Mapping[int, int] | None = None,
     ) -> None:
         self.states, self.records = states, records
+        self.ends = ends or {}
+        """The end offsets that this poll reached, past transaction markers and aborted records."""
         self.changed = set(records)
         """The partitions to reload if the batch fails. A role adds any other whose state it changes."""
         self.progressed_at = time.monotonic()

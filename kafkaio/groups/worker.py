@@ -15,9 +15,9 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, suppress
 from typing import Generic
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from kafkaio.batches import offset_of, poll_batch
+from kafkaio.batches import Batch, offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.assignment import Assignment
@@ -76,6 +76,7 @@ class GroupWorker(Generic[State]):
             self._after.stop()
             self._after = None
         settings = group_settings(spec.group, spec.client_id, spec.session_timeout_ms) | _SETTINGS
+        settings["enable.partition.eof"] = spec.with_ends
         while not self.stopping.wait(self._stalls.backoff(_MEMBERSHIP)):
             settings.setdefault("group.instance.id", uuid.uuid4().hex)
             try:
@@ -121,8 +122,8 @@ class _Member(Generic[State]):
         assignment.advance()
         assignment.resume()
         is_idle = self._has_joined and assignment.is_settled
-        records = self._poll(self._role.idle_seconds(assignment.states.values()) if is_idle else _TICK)
-        batch = assignment.batch(records)
+        polled = self._poll(self._role.idle_seconds(assignment.states.values()) if is_idle else _TICK)
+        batch = assignment.batch(polled)
         processing = self._processing = self._processor.submit(self._process, batch)
         if wait([processing], _SLOW).not_done:
             self._poll_during(processing, batch)
@@ -157,16 +158,16 @@ class _Member(Generic[State]):
         finally:
             self._stalls.end(_BATCH)
 
-    def _poll(self, seconds: float) -> list[Message]:
+    def _poll(self, seconds: float) -> Batch:
         polled = poll_batch(self._consumer, BATCH, seconds)
         if polled is None:
-            return []
+            return Batch([])
         for error in polled.errors:
             if error.code() == KafkaError._MAX_POLL_EXCEEDED:
                 # It may have missed half of a rebalance, which rejoining as the same instance would not repeat.
                 raise KafkaException(error)
             log.warning("%s: %s", self._spec.name, error.str())
-        return polled.records
+        return polled
 
     def _leave(self) -> None:
         """A static member leaves on `unsubscribe` but not on `close`, and only once it has a member id."""
