@@ -154,6 +154,17 @@ services:
       TB_SERVICE_ID: gw2
     ports: ["127.0.0.1:1884:1883", "127.0.0.1:8085:8084"]
 
+  # Optional: the gateways above also serve remote edges (compose.edge.yaml).
+  coordinator:
+    <<: *gateway
+    profiles: [coordinator]
+    command: [coordinator]
+    environment:
+      <<: *kafka-config
+      TB_SERVICE_ID: coordinator1
+      TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
+      SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
+
   router:
     <<: *job
     command:

@@ -90,7 +90,7 @@ spec:
           startupProbe:
             httpGet: &takes-messages
               # The excluded checks affect the whole cluster: taking this gateway out of the Service would not help.
-              path: /health/ready?exclude=router&exclude=store&exclude=sessions&exclude=shares&exclude=delayed&exclude=application_shares
+              path: /health/ready?exclude=router&exclude=store&exclude=sessions&exclude=shares&exclude=delayed&exclude=application_shares&exclude=forwarding&exclude=intake
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 5

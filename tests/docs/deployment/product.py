@@ -20,6 +20,7 @@ from typer.main import get_command
 from admin.cli.administration import DEFAULT_ADDRESS
 from admin.cli.main import app
 from admin.stack.submit_arguments import split_arguments
+from coordinator.config import CoordinatorConfig
 from edge.gateway.settings.config import GatewayConfig
 from identity import settings as identity_settings
 from routing import job as router
@@ -81,9 +82,14 @@ def _check_sluicemq(words: Sequence[str]) -> tuple[Mapping[str, Any], set[str]]:
     if "kafka_config" in options:
         known.add(KAFKA_CONFIG)  # KafkaConnection.load reads it, not typer.
     if command.name == "gateway":
-        GatewayConfig(node=options["node"], kafka=options["kafka"])
+        assert not GatewayConfig(
+            node=options["node"], kafka=options["kafka"], role=options["role"]
+        ).ignored_settings
         identity_settings.load_settings()
         known |= gateway_variables()
+    if command.name == "coordinator":
+        config = CoordinatorConfig(node=options["node"], kafka=options["kafka"])
+        known |= {setting.variable for setting in config.settings().values()}
     return options, known
 
 

@@ -26,16 +26,20 @@ ROOT = DEPLOY.parents[1]
 FILE = DEPLOY / "compose.yaml"
 EXAMPLE = DEPLOY / "compose.env.example"
 SECRETS = {"POSTGRES_PASSWORD": "p0", "VALKEY_PASSWORD": "v0"}
-OURS = {"gw1": "gateway", "gw2": "gateway", "topics": "gateway", "admin": "admin"} | dict.fromkeys(
-    JOBS, "spark"
-)
+OURS = {
+    "gw1": "gateway",
+    "gw2": "gateway",
+    "coordinator": "gateway",
+    "topics": "gateway",
+    "admin": "admin",
+} | dict.fromkeys(JOBS, "spark")
 
 
-def compose(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+def compose(*arguments: str, file: Path = FILE, **variables: str) -> subprocess.CompletedProcess[str]:
     program = Path(sysconfig.get_path("scripts")) / "docker-compose"
     environment = {"PATH": os.environ["PATH"], "HOME": str(ROOT), **variables}
     return subprocess.run(
-        [str(program), "--file", str(FILE), *arguments], env=environment, capture_output=True, text=True
+        [str(program), "--file", str(file), *arguments], env=environment, capture_output=True, text=True
     )
 
 
@@ -124,7 +128,20 @@ def test_the_kafka_config_is_mounted(services, name):
     assert services[name]["environment"]["SLUICEMQ_KAFKA_CONFIG"] == f"/run/secrets/{secret['source']}"
 
 
-def test_histories_start_by_name_only(services: dict[str, Any]) -> None:
+def test_the_edge_takes_its_command_and_environment(monkeypatch):
+    site = {
+        "NODE": "site1",
+        "SECRETS": "/etc/sluicemq",
+        "KAFKA_SERVERS": "k:1",
+        "JWKS_URL": "https://localhost/k",
+    }
+    done = compose("config", "--format", "json", file=DEPLOY / "compose.edge.yaml", **site)
+    assert done.returncode == 0, done.stderr
+    edge = json.loads(done.stdout)["services"]["edge"]
+    assert check_command(["sluicemq", *edge["command"]], edge["environment"], monkeypatch)["role"] == "edge"
+
+
+def test_optional_services_start_by_name_only(services: dict[str, Any]) -> None:
     chosen = {name for name, service in services.items() if service.get("profiles")}
-    assert chosen == {"archive", "messages", "statistics"}
+    assert chosen == {"archive", "messages", "statistics", "coordinator"}
     assert all(services[name]["profiles"] == [name] for name in chosen)

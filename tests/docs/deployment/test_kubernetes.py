@@ -18,7 +18,17 @@ from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port
 
 FOLDER = DEPLOY / "kubernetes"
 FOR_CLUSTER_MODE = {"driver-template.yaml", "checkpoint.yaml"}
-CLUSTER_CHECKS = {"router", "store", "sessions", "shares", "delayed", "application_shares"}
+CLUSTER_CHECKS = {
+    "router",
+    "store",
+    "sessions",
+    "shares",
+    "delayed",
+    "application_shares",
+    "forwarding",
+    "intake",
+}
+EXCLUDED = {"gateway": CLUSTER_CHECKS, "coordinator": CLUSTER_CHECKS, "edge": {"router", "link"}}
 MANIFESTS = sorted(path for path in FOLDER.glob("*.yaml") if path.name != "kustomization.yaml")
 
 
@@ -117,7 +127,7 @@ def test_kubernetes_accepts_it(resource: Any) -> None:
 
 def test_a_kustomization_has_all_of_them() -> None:
     listed = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["resources"]
-    assert {*listed, *FOR_CLUSTER_MODE} == {path.name for path in MANIFESTS}
+    assert {*listed, *FOR_CLUSTER_MODE, "coordinators.yaml", "edge.yaml"} == {path.name for path in MANIFESTS}
 
 
 @pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
@@ -198,7 +208,7 @@ def test_it_is_asked_for_its_health_and_scraped_where_it_tells(found: Pod) -> No
         assert asked["path"].partition("?")[0] == path
         assert asked["port"] in ports
         left_out = set(re.findall(r"exclude=(\w+)", asked["path"]))
-        assert left_out == (CLUSTER_CHECKS if probe[0] == "r" and found.labels["app"] == "gateway" else set())
+        assert left_out == (EXCLUDED.get(found.labels["app"], set()) if probe[0] == "r" else set())
     assert found.annotations["prometheus.io/port"] == str(METRICS_PORT)
 
 

@@ -98,7 +98,14 @@ def test_our_programs_take_command_and_environment(path: Path, monkeypatch: pyte
 
 
 def test_each_part_has_one() -> None:
-    assert {path.stem.removeprefix("sluicemq-") for path in UNITS} == {*JOBS, "gateway", "admin", "topics"}
+    assert {path.stem.removeprefix("sluicemq-") for path in UNITS} == {
+        *JOBS,
+        "gateway",
+        "edge",
+        "coordinator",
+        "admin",
+        "topics",
+    }
 
 
 def test_the_shared_part_overrules_nothing() -> None:

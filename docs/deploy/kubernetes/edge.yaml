@@ -1,0 +1,134 @@
+# An edge in a remote site's own cluster, with TLS and JWT authentication (docs/remote-sites.md).
+# The pod name, site1-0, is the node id: rename the StatefulSet for each site.
+#   kubectl create namespace sluicemq
+#   kubectl -n sluicemq create secret tls mqtt-certificate --cert tls.crt --key tls.key
+#   kubectl apply -f docs/deploy/kubernetes/edge.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: edge-kafka
+  namespace: sluicemq
+type: Opaque
+stringData:
+  client.properties: |
+    security.protocol=SASL_SSL
+    sasl.mechanism=SCRAM-SHA-512
+    sasl.username=site1-0
+    sasl.password=change-me
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: site1
+  namespace: sluicemq
+spec:
+  serviceName: edge
+  # Each replica needs its own topics and ACLs.
+  replicas: 1
+  selector:
+    matchLabels:
+      app: edge
+  template:
+    metadata:
+      labels:
+        app: edge
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9464"
+    spec:
+      terminationGracePeriodSeconds: 60
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: edge
+          image: sluicemq-gateway:0.1.0
+          command: [sluicemq, gateway, --role, edge]
+          env:
+            - name: TB_SERVICE_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: TB_KAFKA_SERVERS
+              value: kafka.example.com:9093
+            - name: SLUICEMQ_KAFKA_CONFIG
+              value: /kafka/client.properties
+            - name: SLUICEMQ_AUTH_PROVIDERS
+              value: jwt
+            - name: SLUICEMQ_AUTH_JWT_JWKS_URL
+              value: https://login.example.com/jwks.json
+            - name: SLUICEMQ_AUTH_JWT_AUDIENCE
+              value: sluicemq
+            - name: SLUICEMQ_METRICS_LISTEN
+              value: 0.0.0.0:9464
+            - name: LISTENER_TCP_ENABLED
+              value: "false"
+            - name: LISTENER_SSL_ENABLED
+              value: "true"
+            - name: LISTENER_SSL_BIND_ADDRESS
+              value: 0.0.0.0
+            - name: LISTENER_SSL_PEM_CERT
+              value: /certificates/tls.crt
+            - name: LISTENER_SSL_PEM_KEY
+              value: /certificates/tls.key
+          ports:
+            - name: mqtts
+              containerPort: 8883
+            - name: metrics
+              containerPort: 9464
+          readinessProbe:
+            httpGet:
+              # A load balancer must not drop the clients during an outage that the edge can ride out.
+              path: /health/ready?exclude=router&exclude=link
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet:
+              path: /health/live
+              port: metrics
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          resources:
+            requests:
+              cpu: 250m
+              memory: 128Mi
+            limits:
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: kafka
+              mountPath: /kafka
+              readOnly: true
+            - name: certificates
+              mountPath: /certificates
+              readOnly: true
+      volumes:
+        - name: kafka
+          secret:
+            secretName: edge-kafka
+        - name: certificates
+          secret:
+            secretName: mqtt-certificate
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: edge
+  namespace: sluicemq
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local
+  selector:
+    app: edge
+  ports:
+    - name: mqtts
+      port: 8883
+      targetPort: mqtts
