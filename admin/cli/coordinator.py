@@ -29,6 +29,7 @@ def coordinator(
     # Imported late, so that --help does not wait for the data path's libraries.
     from admin.node.server import run
     from coordinator.config import CoordinatorConfig
+    from coordinator.errors import CoordinatorError
     from stores import StoreError
 
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
@@ -36,7 +37,7 @@ def coordinator(
     configure_logs(telemetry.log_format, telemetry.log_level, part="coordinator", node=config.node)
     try:
         run(config)
-    except (KafkaIOError, StoreError) as error:
+    except (CoordinatorError, KafkaIOError, StoreError) as error:
         raise AdminError(f"The coordinator cannot run: {error}") from error
     except OSError as error:
         raise UsageError(

@@ -69,6 +69,7 @@ def gateway(
     """
     # Imported late, so that --help does not wait for the data path's libraries.
     from admin.node.server import run
+    from coordinator.errors import CoordinatorError
     from edge.gateway.errors import GatewayError
     from edge.gateway.settings.config import GatewayConfig
     from identity.errors import IdentityError
@@ -91,7 +92,7 @@ def gateway(
         log.warning("An edge ignores these settings; set them on the coordinators: %s", ", ".join(ignored))
     try:
         run(config)
-    except (GatewayError, KafkaIOError, StoreError, IdentityError) as error:
+    except (CoordinatorError, GatewayError, KafkaIOError, StoreError, IdentityError) as error:
         raise AdminError(f"The gateway cannot run: {error}") from error
     except OSError as error:
         where = error.filename or f"{config.host}:{config.port}"

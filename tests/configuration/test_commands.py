@@ -3,11 +3,13 @@
 import json
 import os
 import sys
+from unittest.mock import Mock
 
 import pytest
 
 from admin.cli.main import main
 from admin.errors import AdminError
+from coordinator.config import CoordinatorConfig
 from identity.settings import load_settings
 
 GATEWAY = 'kafka = "127.0.0.1:1"\nstore = "redis://:hush@cache"\n[gateway]\nnode = "gw1"\n'
@@ -134,3 +136,30 @@ def test_show(sluicemq, toml, monkeypatch):
     output = sluicemq("config", "show", "--changed", "--config", file, status=2)
     assert "gateway.node" in output.out
     assert "gateway.port" not in output.out
+
+
+def test_an_edge_names_the_settings_that_it_ignores(sluicemq, gateways, toml, monkeypatch, caplog):
+    monkeypatch.setenv("MQTT_SESSIONS_LIMIT", "5")
+    command = ("gateway", "--config", toml(f'{GATEWAY}role = "edge"\nlease = 300'))
+    sluicemq(*command, "--role", "combined")
+    assert not caplog.text
+    sluicemq(*command)
+    assert [(one.role, one.lease) for one in gateways] == [("combined", 300), ("edge", 300)]
+    assert "store in " in caplog.text
+    assert "MQTT_SESSIONS_LIMIT" in caplog.text
+    assert "hush" not in caplog.text
+
+
+def test_a_coordinator_reads_a_gateways_file(sluicemq, gateways, toml):
+    file = toml(f'topic_prefix = "own"\n{GATEWAY}port = 1\nsessions_limit = 7')
+    sluicemq("coordinator", "--config", file)
+    sluicemq("gateway", "--config", file)
+    alone, combined = gateways
+    assert (alone.topic_prefix, alone.sessions_limit) == ("own", 7)
+    assert alone == CoordinatorConfig.of(combined)
+
+
+@pytest.mark.parametrize(("edges", "cause"), [(0, "No node would accept"), (1, "Edges need a coordinator")])
+def test_a_stack_needs_both_roles(sluicemq, tmp_path, edges, cause, monkeypatch):
+    monkeypatch.setattr("admin.cli.up.signal", Mock())
+    assert cause in sluicemq("up", "--data", tmp_path, "--gateways", 0, "--edges", edges, status=2).err

@@ -100,3 +100,14 @@ def test_ordering_rules_are_stored_and_shown(sluicemq, where, monkeypatch):
     monkeypatch.setattr("admin.cli.topics.read_rules", Mock(side_effect=KafkaAccessError("denied")))
     assert "Warning: denied" in sluicemq.works(f"topics create {where}").err
     assert "denied" in sluicemq.fails(f"topics check {where} {rules}", status=1)
+
+
+def test_topics_of_an_edge(sluicemq, administration, names, where):
+    assert "add --node" in sluicemq(f"topics create {where} --role edge").err
+    edge, uplink = f"{where} --node site1 --role edge", names.uplink("site1")
+    administration.create([*names.shared(), KafkaTopic(uplink, 1)])
+    assert names.events("site1") in sluicemq(f"topics check {edge}").out
+    assert uplink in sluicemq.works(f"topics repair {where}").out
+    wait_for_setting(administration, uplink, "max.message.bytes", str(3 << 20))
+    sluicemq.works(f"topics create {edge}")
+    sluicemq.works(f"topics check {edge}")
