@@ -1,40 +1,55 @@
-"""What a starting gateway checks and creates in Kafka."""
+"""What a starting coordinator checks and creates in Kafka."""
 
 from __future__ import annotations
 
+from contracts.consumer_groups import (
+    forwarders_group,
+    intake_group,
+    schedulers_group,
+    sessions_group,
+    shares_group,
+)
 from contracts.kafka_topics import KafkaTopics
-from coordinator.delayed.scheduler import schedulers_group
-from coordinator.sessions.membership import group_of
-from coordinator.shares.dispatcher import dispatchers_group
-from kafkaio import Kafka
+from coordinator.config import CoordinatorConfig
 from kafkaio.preflight import check_access
-from kafkaio.topics import check_cleanup_policies, create_topics
+from kafkaio.record_limits import check_packet_limit
+from kafkaio.role_topics import create_coordinator_topics
+from kafkaio.topics import check_cleanup_policies, create_topics, partition_counts
+
+_GROUPS = (sessions_group, shares_group, schedulers_group, forwarders_group, intake_group)
 
 
 def essential_topics(topics: KafkaTopics, node: str) -> list[str]:
-    """The topics that a gateway reads to serve its clients."""
+    """The topics that a coordinator needs to serve clients."""
     return [
         *(topics.publishes, topics.subscriptions, topics.retained, topics.persisted, topics.delayed),
         *(topics.session_requests, topics.sessions, topics.removed_applications),
-        *(topics.shares, topics.share_states),
+        *(topics.shares, topics.share_states, topics.inbox, topics.edges, topics.attachments),
         *(topic.name for topic in topics.of_node(node)),
     ]
 
 
-def prepare_kafka(kafka: Kafka, topics: KafkaTopics, node: str) -> None:
-    """Check access and compaction, and create the node's own topics.
+def prepare_kafka(config: CoordinatorConfig) -> dict[str, int]:
+    """Check access and compaction, and create missing topics. Returns the partition counts by topic.
 
     Raises:
         KafkaAccessError: The login failed, or an ACL is missing.
         KafkaNotReadyError: Kafka is unreachable, or a topic is missing or has the wrong cleanup policy.
     """
+    kafka, topics, node = config.connection, config.topics, config.node
     essential = essential_topics(topics, node)
     check_access(
         kafka,
         read=[*essential, topics.traces, topics.states],
         write=[topic for topic in essential if topic != topics.downlink(node)],
-        groups=[name(topics.prefix) for name in (group_of, dispatchers_group, schedulers_group)],
-        transactional_ids=[f"{topic}-" for topic in (topics.sessions, topics.shares, topics.delayed)],
+        groups=[name(topics.prefix) for name in _GROUPS],
+        transactional_ids=[
+            f"{topic}-" for topic in (topics.sessions, topics.shares, topics.delayed, topics.inbox)
+        ],
     )
     create_topics(kafka, topics.of_node(node))
+    create_coordinator_topics(kafka, topics)
     check_cleanup_policies(kafka, topics)
+    check_packet_limit(kafka, topics, config.max_packet_size)
+    history = [topics.historical] if config.historical_interval else []
+    return partition_counts(kafka, [*essential, topics.traces, topics.states, *history])

@@ -16,14 +16,16 @@ from confluent_kafka import KafkaError, KafkaException, Message
 
 from contracts.headers import Headers
 from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES
-from kafkaio.clients import new_producer
+from kafkaio.clients import Config, new_producer
 from kafkaio.connection import Kafka
+from kafkaio.errors import KafkaNotReadyError
 
 log = logging.getLogger(__name__)
 
 Durable = Callable[[KafkaError | None, Message], None]
 
 _TICK = 0.001  # seconds between polls; an acknowledgement waits half of it on average
+_CLOSE = 5.0  # seconds for the last records
 
 
 class Appender:
@@ -38,12 +40,15 @@ class Appender:
         kafka: Kafka,
         on_fatal: Callable[[Exception], None] | None = None,
         max_record_bytes: int = MAX_PUBLISH_RECORD_BYTES,
+        overrides: Config | None = None,
     ) -> None:
         """Connect. `on_fatal` is called once, in the loop, if the producer fails for good or a callback raises."""
         self.failure: Exception | None = None
         """What ended the appender, if anything did."""
         self._on_fatal = on_fatal
-        self._producer = new_producer(kafka, {"message.max.bytes": max_record_bytes}, logged=True)
+        self._producer = new_producer(
+            kafka, {"message.max.bytes": max_record_bytes, **(overrides or {})}, logged=True
+        )
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._overflow: deque[tuple[str, bytes | None, bytes, Headers, Durable, int]] = deque()
@@ -108,6 +113,13 @@ class Appender:
         while self.pending and self.failure is None and time.monotonic() < deadline:
             self._serve_reports(_TICK)
         return self.pending
+
+    def close(self) -> None:
+        """Flush for a few seconds, then drop the rest, so that nothing is written after the owner has stopped."""
+        if left := self.flush(_CLOSE):
+            log.warning("Stopping with %d records that Kafka has not acknowledged", left)
+            self.failure = self.failure or KafkaNotReadyError("The producer is closed")
+            self._producer.purge(blocking=False)
 
     def _produce(
         self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Durable, partition: int

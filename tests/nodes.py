@@ -10,9 +10,12 @@ from typing import Any
 
 import pytest
 
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
-from edge.gateway.gateway import Gateway
+from coordinator.config import CoordinatorConfig
+from coordinator.coordinator import Coordinator
+from edge.gateway.remote_edge import RemoteEdge
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio.topics import create_topics
 from tests.new_topics import await_leaders
@@ -31,6 +34,7 @@ _PATIENCE_OF_POLLS = (
     "coordinator.delayed.scheduler._IDLE",
     "coordinator.sessions.owner._IDLE",
     "coordinator.shares.dispatcher._IDLE",
+    "coordinator.intake.service._IDLE",
 )
 """Seconds that a thread may wait for Kafka before it looks whether it is to stop; here gateways stop in each test."""
 
@@ -41,7 +45,7 @@ def cluster(kafka: object, unique: Callable[[str], str], monkeypatch: pytest.Mon
     for patience in _PATIENCE_OF_POLLS:
         monkeypatch.setattr(patience, 0.05)
     # Tests stand in for the router, with source offsets that `tbmq.msg.all` never had.
-    monkeypatch.setattr("edge.gateway.gateway.check_offsets", lambda *_, **__: None)
+    monkeypatch.setattr("coordinator.coordinator.check_offsets", lambda *_, **__: None)
     bootstrap = kafka.bootstrap  # type: ignore[attr-defined] # LiveKafka, which no module can import from a conftest
     topics = KafkaTopics(unique("gateway"))
     created = topics.shared(3, 2)
@@ -59,13 +63,24 @@ async def start(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Starting]:
     """Start gateways, which are stopped at the test's end."""
     started: list[Gateway] = []
 
-    async def start_one(node: str, **fields: Any) -> tuple[Gateway, MqttAddress]:
-        settings: dict[str, Any] = {"persistence_store": f"sqlite:///{tmp_path}/store.db", "port": 0} | fields
-        config = GatewayConfig(node=node, kafka=cluster.kafka, topic_prefix=cluster.topics.prefix, **settings)
-        gateway = Gateway(config)
-        started.append(gateway)
-        host, port = await gateway.start()
-        return gateway, MqttAddress(node, host, port)
+    async def start_one(node: str, role: str = "combined", on_fatal=None, **fields: Any):
+        """An edge needs a running gateway or coordinator. A coordinator has no address."""
+        store = None if role == "edge" else f"sqlite:///{tmp_path}/store.db"
+        settings = {
+            "node": node,
+            "kafka": cluster.kafka,
+            "topic_prefix": cluster.topics.prefix,
+            "persistence_store": store,
+        } | fields
+        if role == "coordinator":
+            one = Coordinator(CoordinatorConfig(**settings), on_fatal)
+        else:
+            config = GatewayConfig(role=role, **{"port": 0} | settings)
+            one = (RemoteEdge if role == "edge" else Gateway)(config, on_fatal)
+        started.append(one)
+        address = await one.start()
+        return one, address and MqttAddress(node, *address)
 
     yield start_one
+    await asyncio.gather(*(one.stop() for one in started if isinstance(one, RemoteEdge)))
     await asyncio.gather(*(gateway.stop() for gateway in started))

@@ -1,4 +1,4 @@
-"""The gateway as a process: start, run until told to stop, stop."""
+"""A node as a process: start, run until a signal, stop."""
 
 from __future__ import annotations
 
@@ -8,24 +8,32 @@ import logging
 import os
 import signal
 import threading
+from collections.abc import Callable
+from contextlib import AsyncExitStack, suppress
 from typing import NoReturn
 
 import uvloop
 
-from edge.gateway.gateway import Gateway
+from contracts.state_record import COORDINATOR, EDGE
+from coordinator.config import CoordinatorConfig
+from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.monitoring.metrics.observed import Observed
+from edge.gateway.remote_edge import RemoteEdge
 from edge.gateway.settings.config import GatewayConfig
+from telemetry.node.indicators import Indicators
+from telemetry.node.observed import Observed
 
 log = logging.getLogger(__name__)
 
+NodeConfig = GatewayConfig | CoordinatorConfig
 
-def run(config: GatewayConfig) -> None:
-    """Run a gateway until SIGTERM or SIGINT. A dead thread or producer ends the process with status 1.
+
+def run(config: NodeConfig) -> None:
+    """Run a node until SIGTERM or SIGINT. A dead thread or producer ends the process with status 1.
 
     Raises:
-        GatewayError: It can't start; the message says what to change.
-        OSError: The address can't be listened on.
+        GatewayError, CoordinatorError, KafkaIOError: It cannot start; the message says what to change.
+        OSError: An address is unavailable.
     """
     previous, threading.excepthook = threading.excepthook, lambda died: _crash(died.exc_value)
     try:
@@ -35,41 +43,78 @@ def run(config: GatewayConfig) -> None:
 
 
 def _crash(error: BaseException | None) -> NoReturn:
-    """Exit at once, for the supervisor to restart the gateway (I16).
+    """Exit at once, for the supervisor to restart the node (I16).
 
     An orderly stop would wait for the component that has failed. The cluster recovers as it does after `kill -9`.
     """
-    log.critical("The gateway exits after a fatal error; restart it: %s", error, exc_info=error)
+    log.critical("The node exits after a fatal error; restart it: %s", error, exc_info=error)
     os._exit(1)
 
 
-async def serve(config: GatewayConfig) -> None:
-    """Startup, main loop, shutdown."""
+async def serve(config: NodeConfig) -> None:
+    """Run one incarnation after the other: an edge whose lease has expired joins again."""
     stopping = asyncio.Event()
-    loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stopping.set)
+        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     # Records make several objects each and hardly a cycle: at Python's own threshold, collecting took a tenth of the
     # busy loop's time, and more while loading the logs.
     gc.set_threshold(50_000, 20, 50)
-    observed = Observed(config)
+    signalled = asyncio.create_task(stopping.wait())
+    while not stopping.is_set():
+        async with AsyncExitStack() as shutdown:
+            running = asyncio.create_task(_run_incarnation(config, shutdown))
+            await asyncio.wait([running, signalled], return_when=asyncio.FIRST_COMPLETED)
+            running.cancel()
+            with suppress(asyncio.CancelledError):
+                await running
+            log.info("Stopping %s", config.node)
+
+
+async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack) -> None:
+    """Runs until it is cancelled."""
+    task = asyncio.current_task()
+
+    def on_fatal(error: Exception) -> None:
+        if task is None or not isinstance(error, LeaseExpiredError):
+            _crash(error)
+        log.warning("%s; disconnecting all clients and joining again", error)
+        task.cancel()
+
+    role = config.role if isinstance(config, GatewayConfig) else COORDINATOR
+    observed = Observed(config.node, role, config.metrics_listen)
     observed.open()
-    gateway = Gateway(config, on_fatal=_crash)
-    observed.watch(gateway)
-    try:
-        await gateway.start()
-    except Exception:
-        await gateway.stop()  # leaves the consumer groups
-        raise
+    shutdown.callback(observed.close)
+    observed.watch(await _start(config, on_fatal, shutdown))
     observed.started()
-    reload_on_hangup(gateway.listeners)
-    # What start-up made lives as long as the process, so collections need not look at it again.
+    # What startup made lives as long as the incarnation, so collections need not look at it again.
+    gc.unfreeze()
     gc.collect()
     gc.freeze()
-    await stopping.wait()
-    log.info("stopping %s", config.node)
-    await gateway.stop()
-    observed.close()
+    await asyncio.Future()
+
+
+async def _start(
+    config: NodeConfig, on_fatal: Callable[[Exception], None], shutdown: AsyncExitStack
+) -> Indicators:
+    """The imports are late so that an edge loads neither the coordinator nor the store libraries."""
+    node: RemoteEdge | Gateway
+    if isinstance(config, CoordinatorConfig):
+        from coordinator.coordinator import Coordinator
+
+        coordinator = Coordinator(config, on_fatal)
+        shutdown.push_async_callback(coordinator.stop)
+        await coordinator.start()
+        return coordinator.indicators
+    if config.role == EDGE:
+        node = RemoteEdge(config, on_fatal)
+    else:
+        from admin.node.combined import Gateway
+
+        node = Gateway(config, on_fatal)
+    shutdown.push_async_callback(node.stop)
+    await node.start()
+    reload_on_hangup(node.edge.listeners)
+    return node.edge.indicators
 
 
 def reload_on_hangup(listeners: Listeners) -> None:

@@ -27,16 +27,18 @@ class RemotePeers:
     def __init__(self, context: CoordinatorContext) -> None:
         self._context, self._services, self._counters = context, context.services, context.counters
         self._epochs: Epochs = {}
+        self._peers: dict[str, Peer] = {}
 
     def update(self, epochs: Epochs, committed: Mapping[Source, Effects]) -> None:
         """Open and close peers, then handle what a batch has left for the event loop."""
         before, self._epochs = self._epochs, epochs
         for node, _ in before.items() - epochs.items():
-            self._services.close(node)
+            if self._peers.pop(node) is self._services.peers.get(node):
+                self._services.close(node)
         for node, epoch in epochs.items() - before.items():
-            self._services.open(
-                Peer(node, epoch[0], is_remote=True, emit=partial(self._send, node, epoch, 0))
-            )
+            self._peers[node] = Peer(node, epoch[0], is_remote=True, emit=partial(self._send, node, epoch, 0))
+            if node != self._context.node:  # otherwise its first answer makes it exit
+                self._services.open(self._peers[node])
         for source, effects in committed.items():
             self._counters.intake_rejected_records += effects.rejected
             if isinstance(source, Uplink):
@@ -56,7 +58,7 @@ class RemotePeers:
             answer = partial(self._send, node, epoch, envelope.sequence)
             try:
                 self._services.dispatch(
-                    self._services.peers[node], self._services.decode(envelope.kind, value), answer
+                    self._peers[node], self._services.decode(envelope.kind, value), answer
                 )
             except Exception as error:  # one edge's request must not stop the others (I14)
                 self._counters.intake_rejected_records += 1

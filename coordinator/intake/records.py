@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -15,14 +14,17 @@ from contracts import (
     subscription_record,
 )
 from contracts.errors import ContractError, RecordError
-from contracts.headers import Headers
+from contracts.headers import TRACE, Headers, first
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope, read_envelope
 from contracts.link.leases import Fence, Join, Leave
 from contracts.link.messages import Request
 from contracts.link.port import InboundMessage, Log
-from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
+from contracts.publish_record import PublishRecord
 from contracts.routed_record import decode_route
+from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, WillBegun
+from contracts.shared_record import RecordHeaders
+from contracts.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
 from contracts.topics import EXCLUSIVE_PREFIX, validate_filter, validate_topic
 from contracts.wall_clock import epoch_ms
 from kafkaio import Message
@@ -54,24 +56,23 @@ class Entry(NamedTuple):
     """Bytes are a request for a service, which decodes it."""
 
 
-def read_inbox(record: Message, max_packet_size: int) -> Entry:
+def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        message = _message(record, record_headers(record), "", NO_ENVELOPE, max_packet_size)
-        if message.topic.startswith("$SYS/"):
-            raise RecordError("only the broker publishes under $SYS/")
+        return Entry(
+            offset_of(record), NO_ENVELOPE, _message(record, record_headers(record), "", NO_ENVELOPE)
+        )
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
-    return Entry(offset_of(record), NO_ENVELOPE, message)
 
 
-def read_uplink(record: Message, node: str, max_packet_size: int) -> Entry:
+def read_uplink(record: Message, node: str) -> Entry:
     """A record of this node's uplink."""
     offset, headers, envelope = offset_of(record), record_headers(record), NO_ENVELOPE
     try:
         envelope = read_envelope(headers)
         if envelope.kind == PUBLISH:
-            return Entry(offset, envelope, _message(record, headers, node, envelope, max_packet_size))
+            return Entry(offset, envelope, _message(record, headers, node, envelope))
         if (log := _LOGS.get(envelope.kind)) is not None:
             own_headers = [(name, value or b"") for name, value in headers[1:]]
             found = LogRecord(log, record.key() or b"", record.value(), own_headers)
@@ -83,48 +84,62 @@ def read_uplink(record: Message, node: str, max_packet_size: int) -> Entry:
         return Entry(offset, envelope, error)
 
 
-def _message(
-    record: Message,
-    headers: Sequence[tuple[str, bytes | None]],
-    node: str,
-    envelope: Envelope,
-    max_packet_size: int,
-) -> InboundMessage:
-    """The headers are written anew, so that the sender can add no routes and claim no other node."""
-    found = publish_record.decode(record.key(), record.value(), headers)
-    validate_topic(found.topic)
-    if found.topic.startswith(EXCLUSIVE_PREFIX):
-        raise RecordError(f"a topic cannot begin with {EXCLUSIVE_PREFIX}")
-    if found.node != node or found.routes:
-        found = replace(found, node=node, routes=())
+def _message(record: Message, headers: RecordHeaders, node: str, envelope: Envelope) -> InboundMessage:
+    found = _publish_record(record.key(), record.value(), headers, node)
     if found.properties.message_expiry is not None and found.properties.published_at_ms is None:
         found = replace(found, properties=replace(found.properties, published_at_ms=epoch_ms()))
-    message = InboundMessage()
-    message.topic, message.payload, message.qos, message.retain = (
+    known = publish_record.encode_headers(found)  # other headers could pass for the broker's own
+    if node and (trace := first(headers, TRACE)) is not None:
+        known.append((TRACE, trace))
+    return InboundMessage(
         found.topic,
         found.payload,
         found.qos,
         found.retain,
+        known,
+        found.client_id,
+        envelope.connection_id,
+        envelope.exchange,
     )
-    message.client_id, message.connection_id = found.client_id, envelope.connection_id
-    message.headers, message.exchange = publish_record.encode_headers(found), envelope.exchange
-    if record_bytes(record.key() or b"", found.payload, message.headers) > max_packet_size + ENVELOPE_BYTES:
-        raise RecordError(f"the message exceeds the cluster's packet limit of {max_packet_size} bytes")
-    return message
+
+
+def _publish_record(
+    key: bytes | None, value: bytes | None, headers: RecordHeaders, node: str
+) -> PublishRecord:
+    """The message, with its true node and without routes."""
+    found = publish_record.decode(key, value, headers)
+    validate_topic(found.topic)
+    if found.topic.startswith((EXCLUSIVE_PREFIX, SYSTEM_PREFIX)):
+        is_own = found.topic.startswith(f"{BROKERS}/{node}/") or is_bridge_state(found.topic, found.client_id)
+        if not (node and is_own):
+            raise RecordError(f"the topic {found.topic[:80]!r} is reserved")
+    return found if found.node == node and not found.routes else replace(found, node=node, routes=())
+
+
+def _session_record(record: LogRecord, node: str) -> LogRecord:
+    """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
+    event = session_event.decode_event(record.value, record.headers)
+    if isinstance(event, CommandGiven | WillBegun) or getattr(event, "node", node) != node:
+        raise RecordError("an edge may only report on its own connections")
+    if isinstance(event, ConnectionEnded):
+        event = replace(event, at_ms=epoch_ms(), will_delay=0)
+        return record._replace(value=session_event.encode(event), ended_connection=event.connection)
+    if isinstance(event, ConnectRequested):
+        if (will := event.will) is not None:
+            found = _publish_record(will.topic.encode(), will.payload, will.headers, node)
+            will = replace(will, headers=tuple(publish_record.encode_headers(found)))
+        event = replace(event, at_ms=epoch_ms(), will=will)
+        return record._replace(value=session_event.encode(event), headers=session_event.headers_of(event))
+    return record
 
 
 def _checked(record: LogRecord, node: str) -> LogRecord:
     """Raises `ContractError` unless this node may write the record."""
     log, key, value, headers, _ = record
-    author: str | None = node
+    author = node
     match log:
         case Log.SESSION_EVENTS:
-            event = session_event.decode_event(value, headers)
-            if isinstance(event, session_event.CommandGiven):
-                raise RecordError("only the administration gives commands")
-            author = getattr(event, "node", node)
-            if isinstance(event, session_event.ConnectionEnded):
-                record = record._replace(ended_connection=event.connection)
+            return _session_record(record, node)
         case Log.SUBSCRIPTIONS:
             validate_filter(subscription_record.decode_key(key)[1])
             author = node if value is None else subscription_record.decode(key, value).node
@@ -138,7 +153,7 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
         case Log.RETURNED_SHARES:
             decode_route(headers)
         case Log.STATES:
-            author = state_record.node_of(key)
+            state_record.validate_edge_state(node, key, value)
         case Log.HISTORY:
             author = historical_record.decode(key, value).node
     if author != node:

@@ -127,10 +127,7 @@ class Intake(Role[IntakePartition]):
         )
 
     def _decide(self, records: Mapping[Source, Sequence[Message]], decided: Mapping[Source, Effects]) -> None:
-        limit = self._context.max_packet_size
-        entries = [
-            (source, source.read(record, limit)) for source in decided for record in records.get(source, ())
-        ]
+        entries = [(source, source.read(record)) for source in decided for record in records.get(source, ())]
         messages = [entry.content for _, entry in entries if isinstance(entry.content, InboundMessage)]
         verdicts = iter(self._publisher.prepare(messages) if messages else ())
         postponed: set[Source] = set()

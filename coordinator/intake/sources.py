@@ -56,9 +56,9 @@ class Source:
         self.paused_until = 0.0
         """By `time.monotonic`. Reading then resumes at `next_offset`."""
 
-    def read(self, record: Message, max_packet_size: int) -> Entry:
+    def read(self, record: Message) -> Entry:
         """Validate a record."""
-        return read_inbox(record, max_packet_size)
+        return read_inbox(record)
 
     def apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
         """Add the next entry's effects; `prepared` is the publisher's verdict if the entry is a message."""
@@ -106,15 +106,16 @@ class Uplink(Source):
         """Whether this coordinator has read nothing from the edge for a whole lease."""
         return 0 < self.state.lease_ms < (time.monotonic() - self.heard_at) * 1_000
 
-    def read(self, record: Message, max_packet_size: int) -> Entry:
+    def read(self, record: Message) -> Entry:
         """See `Source`."""
-        return read_uplink(record, self.node, max_packet_size)
+        return read_uplink(record, self.node)
 
     def announce(self, effects: Effects) -> None:
         """Begin a new epoch."""
         self.state.epoch += 1
         self.is_announced = effects.needs_commit = True
-        effects.events, effects.requests = [Serving(self._coordinator)], []
+        effects.events = [Serving(self._coordinator)]
+        effects.requests = [_as_request(Fence("", connection_id)) for connection_id in self.state.fenced]
 
     def expire(self, effects: Effects) -> None:
         """End the lease; the session owners then release the edge's sessions."""
@@ -180,6 +181,11 @@ class Uplink(Source):
             LogRecord(Log.SESSION_EVENTS, fence.client_id.encode(), session_event.encode(ended), [])
         )
         effects.disconnects.append(DisconnectWanted(fence.client_id, fence.connection_id, is_lost=True))
-        effects.requests.append((Envelope(Fence.__name__, boot), messages.encode(fence)))
+        effects.requests.append(_as_request(fence))
         if len(state.fenced) > MAX_FENCED:
             self.expire(effects)
+
+
+def _as_request(fence: Fence) -> tuple[Envelope, bytes]:
+    """Services learn of a fence as they do of a request."""
+    return Envelope(Fence.__name__, ""), messages.encode(fence)

@@ -1,18 +1,23 @@
-"""Errors of the gateway.
+"""Errors of an edge.
 
 GatewayError
-├── DuplicateNodeError       a running gateway has the same node id
-└── CertificateFilesError    a listener's certificate, key or authorities can't be used
+├── DuplicateNodeError       a running node has the same id
+├── LeaseExpiredError        the cluster has released the edge's sessions
+└── CertificateFilesError    a listener's certificate, key or authorities cannot be used
 """
 
 
 class GatewayError(Exception):
-    """The gateway can't go on; the message is one sentence that says what to change."""
+    """The edge cannot continue; the message says what to change."""
 
 
 class DuplicateNodeError(GatewayError):
-    """A running gateway has the same node id."""
+    """A running node has the same id."""
+
+
+class LeaseExpiredError(GatewayError):
+    """This incarnation has ended; a new one may join."""
 
 
 class CertificateFilesError(GatewayError):
-    """A listener's certificate, key or authorities can't be used."""
+    """A listener's certificate, key or authorities cannot be used."""

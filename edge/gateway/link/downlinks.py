@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import groupby
 from typing import Any
 
-from kafkaio import Kafka, Message, TopicPartition
+from kafkaio import Kafka, KafkaException, Message, TopicPartition
 from kafkaio.batches import Batch
+from kafkaio.clients import START_TIMEOUT
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import Offsets
 from kafkaio.reader import Change, LogReader
 
 
@@ -41,3 +44,18 @@ class Downlinks:
     def _take(self, batch: Batch) -> None:
         for topic, records in groupby(batch.records, Message.topic):
             self._takers[topic](list(records))
+
+
+def open_downlinks(
+    kafka: Kafka, topics: Iterable[str], overrides: Mapping[str, Any] | None = None
+) -> tuple[Downlinks, Downlinks]:
+    """The readers for messages and for answers, from the topics' present ends; raises `KafkaNotReadyError`."""
+    try:
+        with Offsets(kafka, timeout=START_TIMEOUT) as offsets:
+            ends = offsets.ends_of([(topic, 0) for topic in topics])
+    except KafkaException as error:
+        raise KafkaNotReadyError(
+            f"Cannot read this node's topics: {error.args[0].str()}. Check Kafka at {kafka}."
+        ) from None
+    starts = {topic: end for (topic, _), end in ends.items()}
+    return Downlinks(kafka, "messages", starts, overrides), Downlinks(kafka, "control", starts, overrides)

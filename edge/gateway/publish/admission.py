@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from contracts.delayed_record import DELAYED_PREFIX, parse_delayed
 from contracts.errors import TopicError
-from contracts.system_topics import SYSTEM_PREFIX
+from contracts.system_topics import SYSTEM_PREFIX, is_bridge_state
 from contracts.topics import EXCLUSIVE_PREFIX
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import take
@@ -86,11 +86,6 @@ class Admission:
         reason = None if is_bridge_state(topic, connection.client_id) else _forbidden(topic)
         self._counters.forbidden_publishes += reason is not None
         return reason
-
-
-def is_bridge_state(topic: str, client_id: str) -> bool:
-    """Whether a Mosquitto bridge with this client id reports its state here: the one writable `$SYS` topic."""
-    return topic == f"{SYSTEM_PREFIX}broker/connection/{client_id}/state"
 
 
 def will_refusal(will: Publish) -> ReasonCode | None:

@@ -7,10 +7,11 @@ import uuid
 
 from contracts.publish_record import connection_headers
 from contracts.shared_record import is_group
+from contracts.system_topics import is_bridge_state
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
-from edge.gateway.publish.admission import is_bridge_state, will_refusal
+from edge.gateway.publish.admission import will_refusal
 from edge.gateway.sessions.will_publishing import is_oversize, will_of
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode

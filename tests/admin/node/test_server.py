@@ -6,15 +6,15 @@ import sys
 import pytest
 
 from contracts import state_record
+from coordinator.errors import DuplicateNodeError
 from coordinator.shares.dispatcher import Dispatcher
-from edge.gateway.errors import DuplicateNodeError
-from edge.gateway.monitoring.metrics import component_health
-from edge.gateway.monitoring.metrics.observed import Observed
 from edge.mqtt.packets import Subscription
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups import stalls
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from telemetry.node import component_health
+from telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 
@@ -48,7 +48,7 @@ async def test_a_fatal_error_ends_the_process(cluster, component):
         if process.returncode is None:
             process.kill()
     assert process.returncode == 1
-    assert b"The gateway exits" in errors
+    assert b"The node exits" in errors
     assert b"injected" in errors
 
 
@@ -72,8 +72,8 @@ async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(clus
     monkeypatch.setattr(stalls, "STALLED_SECONDS", 0.0)
     monkeypatch.setattr(component_health, "_LASTING_MS", 0)
     gateway, _ = await start("gw1", state_interval=0.2, persistence_store=None)
-    observed = Observed(gateway.config)
-    observed.watch(gateway)
+    observed = Observed("gw1", "combined", None)
+    observed.watch(gateway.edge.indicators)
     topic = cluster.topics.states
     with Offsets(cluster.kafka) as offsets, RangeReader(cluster.kafka) as reader:
 
