@@ -35,7 +35,8 @@ def chaos(
     ] = 1,
     duration: Annotated[float, typer.Option(min=10, help="Seconds of traffic and faults.")] = 600.0,
     rate: Annotated[float, typer.Option(min=0.1, help="Messages a second of each of 20 publishers.")] = 4.0,
-    gateways: Annotated[int, typer.Option(min=2, max=16, help="How many gateways.")] = 3,
+    gateways: Annotated[int, typer.Option(min=2, max=16, help="How many combined gateways.")] = 3,
+    edges: Annotated[int, typer.Option(min=0, max=16, help="How many edges.")] = 2,
     cluster: Annotated[
         bool,
         typer.Option(
@@ -47,7 +48,7 @@ def chaos(
         "bench/results/chaos.json"
     ),
 ) -> None:
-    """Kill and stop gateways, router, sink, Kafka and store, one at a time, under numbered QoS 1 and QoS 2 traffic.
+    """Kill and stop gateways, edges, router, sink, Kafka and store in turn, under numbered QoS 1 and 2 traffic.
 
     Persistent DEVICEs and APPLICATIONs and clean subscribers come and go over all gateways meanwhile. At the end every
     message is looked for: QoS 2 exactly once, QoS 1 at least once, the order of first copies kept, one live connection
@@ -59,7 +60,11 @@ def chaos(
     holds = False
     try:
         stack_options = StackOptions(
-            data, gateways=gateways, batch_seconds=BATCH_SECONDS, gateway_settings=GATEWAY_SETTINGS
+            data,
+            gateways=gateways,
+            edges=edges,
+            batch_seconds=BATCH_SECONDS,
+            gateway_settings=GATEWAY_SETTINGS,
         )
         run = _fail_brokers if cluster else _fail_components
         outcome = run(stack_options, options, lambda line: console.print(line, highlight=False, markup=False))

@@ -13,6 +13,7 @@ from rich.table import Column, Table
 
 from bench.chaos.faults import Struck
 from bench.chaos.recovery import GOAL
+from bench.chaos.roamer import role_changes
 from bench.chaos.run import Outcome
 
 _WHATS = ("missing", "repeated", "late", "wrong")
@@ -50,7 +51,7 @@ def verdicts_table(outcome: Outcome) -> Table:
         Column("subscriber"),
         *(
             Column(name, justify="right")
-            for name in ("connections", "delivered", "of", "again (QoS 1)", *_WHATS)
+            for name in ("connections", "role changes", "delivered", "of", "again (QoS 1)", *_WHATS)
         ),
         title="What became of each message",
     )
@@ -58,6 +59,7 @@ def verdicts_table(outcome: Outcome) -> Table:
         table.add_row(
             verdict.name,
             str(len(outcome.visits[verdict.name])),
+            str(role_changes(outcome.visits[verdict.name])),
             f"{verdict.delivered:,}",
             f"{verdict.expected:,}",
             f"{verdict.again:,}",

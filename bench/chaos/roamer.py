@@ -7,6 +7,7 @@ import random
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import Any
 
 from admin.demo.client import Client, ConnectionLostError, new_session
@@ -64,6 +65,22 @@ class Run:
     def now(self) -> float:
         """Seconds since the run began."""
         return time.monotonic() - self.began_at
+
+    def destinations(self, avoided: str) -> Sequence[MqttAddress]:
+        """Where a client may connect. One that avoids a node changes roles, if the stack has both."""
+        if not avoided:
+            return self.addresses
+        others = [address for address in self.addresses if address.node != avoided]
+        return [address for address in others if _is_edge(address.node) != _is_edge(avoided)] or others
+
+
+def role_changes(visits: Sequence[Visit]) -> int:
+    """How often a client moved from an edge to a combined gateway, or back."""
+    return sum(_is_edge(left.gateway) != _is_edge(right.gateway) for left, right in pairwise(visits))
+
+
+def _is_edge(node: str) -> bool:
+    return node.startswith("edge")
 
 
 Arrived = Callable[[Client, bool], Awaitable[None]]
@@ -126,7 +143,7 @@ class Roamer:
 
     async def _come_in(self, avoided: str) -> Client:
         while True:
-            address = self._choice.choice([place for place in self._run.addresses if place.node != avoided])
+            address = self._choice.choice(self._run.destinations(avoided))
             self.attempts += 1
             try:
                 client = await asyncio.wait_for(self._connect(address), _PATIENCE)
