@@ -41,12 +41,12 @@ def bench(
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and end.")] = False,
 ) -> None:
-    """Measure SluiceMQ, each figure beside its peers' in the same run. All of it takes about 20 minutes."""
+    """Measure SluiceMQ, each figure beside its peers' in the same run. All of it takes about 30 minutes."""
     # Where nobody looks there is no width to fit into; 80, rich's guess, would fold every cell.
     console = Console(width=None if sys.stdout.isatty() else 140)
     if list_names:
         for name, measure in BENCHES.items():
-            console.print(f"{name:14} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
+            console.print(f"{name:16} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
     if unknown := [name for name in only or () if name not in BENCHES]:
         raise typer.BadParameter(f"{unknown[0]} is no bench: choose from {', '.join(BENCHES)}")

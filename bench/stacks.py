@@ -63,6 +63,25 @@ def large_stack(folder: Path, routes: int, batch_seconds: int, router_memory: st
         yield Stack(mqtt, broker.bootstrap, data.path, supervisor)
 
 
+@contextmanager
+def extra_gateways(
+    stack: Stack,
+    nodes: Sequence[str],
+    role: str = "combined",
+    bootstrap: str | None = None,
+    settings: Mapping[str, str] | None = None,
+) -> Iterator[dict[MqttAddress, int]]:
+    """Add gateways to a stack for the duration of a block; yields their addresses and process ids."""
+    ports = free_ports(len(nodes))
+    addresses = [MqttAddress(node, LOOPBACK, port) for node, port in zip(nodes, ports, strict=True)]
+    with Supervisor(stack.supervisor.logs) as supervisor:
+        for address in addresses:
+            supervisor.start(gateway_part(address, bootstrap or stack.kafka, stack.store, settings, role))
+        for node in nodes:
+            supervisor.wait_for(node, gateway.ROUTED, gateway.SECONDS_TO_START)
+        yield {address: supervisor.pid(address.node) for address in addresses}
+
+
 @dataclass(frozen=True)
 class SinkStack:
     """Kafka, a store, and the sink between them; no router, no gateways."""

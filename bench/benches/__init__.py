@@ -12,8 +12,10 @@ from bench.benches.authentication import measure_authentication
 from bench.benches.authorization import measure_authorization
 from bench.benches.backlog import measure_backlog
 from bench.benches.connections import measure_connections
+from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
 from bench.benches.filters import measure_filters
+from bench.benches.gateway_scaling import measure_gateway_scaling
 from bench.benches.hooks import measure_hooks
 from bench.benches.ingest import measure_ingest
 from bench.benches.junk import measure_junk
@@ -22,6 +24,7 @@ from bench.benches.latency_large import measure_latency_large
 from bench.benches.observing import measure_observing
 from bench.benches.offline import measure_offline
 from bench.benches.persistent import measure_persistent
+from bench.benches.remote_edge import measure_remote_edge
 from bench.benches.replay import measure_replay
 from bench.benches.retained import measure_retained
 from bench.benches.router import measure_router
@@ -35,6 +38,8 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     # In this order: those that want a quiet stack before those that leave a backlog behind.
     "latency": measure_latency,
     "persistent": measure_persistent,
+    "gateway-scaling": measure_gateway_scaling,
+    "remote-edge": measure_remote_edge,
     "backlog": measure_backlog,
     "connections": measure_connections,
     "junk": measure_junk,
@@ -50,6 +55,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "replay": measure_replay,
     "offline": measure_offline,
     "aged-logs": measure_aged_logs,
+    "edge-start": measure_edge_start,
     "filters": measure_filters,
     "authentication": measure_authentication,
     "authorization": measure_authorization,

@@ -1,0 +1,143 @@
+"""An edge at a remote site, beside a combined gateway on an equal link (I13, I14)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+import psutil
+import uvloop
+
+from admin.stack.gateway import MqttAddress
+from bench.environment import Environment
+from bench.figures import Figure, Result, at_most
+from bench.load.pairs import PairsLoad
+from bench.load.process import run
+from bench.processes import resident_bytes
+from bench.relay import KafkaRelay
+from bench.remote_site import connect_times, puback_times, stall
+from bench.stacks import extra_gateways
+from bench.statistics import median, percentile
+
+_ROUND_TRIP = 0.08
+_STALL_SECONDS = 30.0
+_IDLE_SECONDS = 60.0
+"""The longest period of a gateway's reports."""
+_CONNECT_SECONDS = 10.0
+_DRAIN_SECONDS = 2.0
+_PUBLISHES = 30
+_FOREIGN_MESSAGES = 30_000
+_NOISE = 1.5
+"""A p90 within this factor of the baseline counts as unchanged."""
+
+
+@dataclass(frozen=True)
+class _Site:
+    address: MqttAddress
+    pid: int
+    relay: KafkaRelay
+    measured: dict[str, float] = field(default_factory=dict)
+
+
+def measure_remote_edge(environment: Environment) -> Result:
+    """An edge 80 ms from Kafka: its traffic, footprint and latency, and its effect on other gateways."""
+    baseline = _connects_elsewhere(environment)
+    with _remote_site(environment, "edge") as edge:
+        _measure_clients(environment, edge)
+        # The combined gateway disturbs the others, so it joins only now.
+        with _remote_site(environment, "combined") as combined:
+            _measure_idle(environment, [edge, combined])
+            _measure_foreign_traffic(environment, [edge, combined])
+            _measure_clients(environment, combined)
+    details = {"edge": edge.measured, "combined": combined.measured}
+    figures = _figures(baseline, edge.measured, combined.measured, _STALL_SECONDS * environment.scale)
+    return Result("remote-edge", "An edge with an 80 ms round trip to Kafka", figures, details=details)
+
+
+@contextmanager
+def _remote_site(environment: Environment, role: str) -> Iterator[_Site]:
+    stack = environment.stack()
+    environment.tell(f"starting a remote gateway in the {role} role")
+    with (
+        KafkaRelay(stack.kafka, _ROUND_TRIP) as relay,
+        extra_gateways(stack, [f"remote-{role}"], role, relay.bootstrap) as started,
+    ):
+        [(address, pid)] = started.items()
+        yield _Site(address, pid, relay)
+
+
+def _connects_elsewhere(environment: Environment) -> list[float]:
+    return uvloop.run(connect_times(environment.stack().mqtt, _CONNECT_SECONDS * environment.scale))
+
+
+def _measure_clients(environment: Environment, site: _Site) -> None:
+    environment.tell(f"{site.address.node}: connects, publishes and a stall")
+    connects = _connects_elsewhere(environment)
+    pubacks = uvloop.run(puback_times(site.address, int(_PUBLISHES * environment.scale)))
+    seconds = _STALL_SECONDS * environment.scale
+    stalled = uvloop.run(stall(site.relay, site.address, environment.stack().mqtt, seconds))
+    site.measured.update(
+        connect_p90=percentile(connects, 90) * 1e3,
+        puback=median(pubacks) / _ROUND_TRIP,
+        stalled_p90=percentile(stalled.connects, 90) * 1e3,
+        stalled_longest=max(stalled.connects) * 1e3,
+        disconnected=stalled.disconnected,
+        messages=stalled.messages,
+        missing=stalled.missing,
+    )
+
+
+def _measure_idle(environment: Environment, sites: Sequence[_Site]) -> None:
+    seconds = _IDLE_SECONDS * environment.scale
+    environment.tell(f"idle for {seconds:.0f} s")
+    time.sleep(_DRAIN_SECONDS)
+    before = [site.relay.total_bytes for site in sites]
+    time.sleep(seconds)
+    for site, earlier in zip(sites, before, strict=True):
+        site.measured.update(
+            idle_rate=(site.relay.total_bytes - earlier) / seconds,
+            connections=site.relay.connections,
+            threads=psutil.Process(site.pid).num_threads(),
+            memory=resident_bytes(site.pid) / 2**20,
+        )
+
+
+def _measure_foreign_traffic(environment: Environment, sites: Sequence[_Site]) -> None:
+    others = environment.stack().mqtt
+    load = PairsLoad(others[0].host, [one.port for one in others], int(_FOREIGN_MESSAGES * environment.scale))
+    before, began_at = [site.relay.total_bytes for site in sites], time.monotonic()
+    messages = run(load, 120)["messages"]
+    time.sleep(_DRAIN_SECONDS)
+    seconds = time.monotonic() - began_at
+    for site, earlier in zip(sites, before, strict=True):
+        total = site.relay.total_bytes - earlier
+        above_idle = total - site.measured["idle_rate"] * seconds
+        site.measured.update(foreign=round(above_idle / messages), foreign_with_idle=total / messages)
+
+
+def _figures(
+    baseline: Sequence[float], edge: dict[str, float], combined: dict[str, float], stall_seconds: float
+) -> list[Figure]:
+    def figure(key: str, name: str, unit: str, limit: float | None, note: str = "") -> Figure:
+        target = None if limit is None else at_most(limit)
+        return Figure(name, edge[key], unit, target, {"combined gateway": combined[key]}, note)
+
+    p90 = percentile(baseline, 90) * 1e3
+    unchanged = f"{p90:.1f} ms without the site; the target allows {_NOISE} times that"
+    longest = f"{max(baseline) * 1e3:.0f} ms without the site"
+    foreign = f"above idle traffic, rounded; {edge['foreign_with_idle']:.2f} including it"
+    return [
+        figure("connect_p90", "CONNECT p90 at the other gateways", "ms", p90 * _NOISE, unchanged),
+        figure("stalled_p90", "their CONNECT p90 while the link stalls", "ms", p90 * _NOISE),
+        figure("stalled_longest", "their longest CONNECT while it stalls", "ms", None, longest),
+        figure("foreign", "link traffic per persistent message between other gateways", "B", 0, foreign),
+        figure("idle_rate", "idle traffic", "B/s", 1_000, "TCP payload in both directions, without TLS"),
+        figure("connections", "Kafka connections, idle", "", 8),
+        figure("threads", "threads, idle", "", 30),
+        figure("memory", "resident memory, idle", "MiB", 80),
+        figure("puback", "PUBLISH QoS 1 to PUBACK, median", "round trips", 1.3),
+        figure("disconnected", f"clients disconnected by a {stall_seconds:.0f} s stall", "", 0, "of 2"),
+        figure("missing", "messages missing after it", "", 0, f"of {edge['messages']:,.0f}"),
+    ]
