@@ -19,6 +19,7 @@ SYSTEM_PATHS = (
     "tests/notebooks/",
     "tests/packaging/",
     "tests/routing/hooks/test_on_kafka.py",
+    "tests/upgrade/",
 )
 
 
