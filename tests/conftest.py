@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, settings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
 from tests.conformance.gathering import ALL_TESTS
+from tests.roles import edge_count, placements_of
 from tests.sharing import GroupScheduling, ends_named_group, start_order
 from tests.suites import is_system_test
 
@@ -59,11 +60,12 @@ def mock_kafka() -> Iterator[str]:
 
 
 @pytest.fixture(scope="session")
-def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """A whole broker with gateways `gw1` and `gw2`. A test that kills a part waits until it is back."""
+def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
+    """A whole broker with `gw1`, `gw2` and `edge1`. A test that kills a part waits until it is back."""
     options = StackOptions(
         tmp_path_factory.mktemp("stack"),
         gateways=2,
+        edges=edge_count(pytestconfig),
         administration=True,
         gateway_settings={
             "SLUICEMQ_APPLICATION_CLIENTS": "app.*",
@@ -75,6 +77,19 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     )
     with embedded_stack(options) as stack:
         yield stack
+
+
+def pytest_addoption(parser):
+    parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "roles(*placements): what `gw1` and `gw2` are; see tests/roles.py")
+
+
+def pytest_generate_tests(metafunc):
+    if "placement" in metafunc.fixturenames:
+        metafunc.parametrize("placement", placements_of(metafunc))
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -14,6 +14,7 @@ from admin.stack.gateway import MqttAddress
 from tests.browser import running_browser
 from tests.live.consoles import administered
 from tests.live.peers import Peer
+from tests.roles import PLACEMENTS
 
 Connecting = Callable[..., Awaitable[Peer]]
 """As `Peer.connect`."""
@@ -33,15 +34,22 @@ def browser() -> Iterator[Browser]:
 
 
 @pytest.fixture
-def gw1(stack: Stack) -> MqttAddress:
-    """The first gateway of the shared stack."""
-    return stack.mqtt[0]
+def gateway_pair(stack: Stack, placement: str) -> list[MqttAddress]:
+    """Two nodes of the shared stack; tests/roles.py decides on their roles."""
+    by_node = {address.node: address for address in stack.mqtt}
+    return [by_node[node] for node in PLACEMENTS[placement]]
 
 
 @pytest.fixture
-def gw2(stack: Stack) -> MqttAddress:
-    """The second."""
-    return stack.mqtt[1]
+def gw1(gateway_pair: list[MqttAddress]) -> MqttAddress:
+    """A gateway of either role."""
+    return gateway_pair[0]
+
+
+@pytest.fixture
+def gw2(gateway_pair: list[MqttAddress]) -> MqttAddress:
+    """Another one."""
+    return gateway_pair[1]
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Two gateways on the shared stack that ask who their clients are, behind TLS with certificates on both sides."""
+"""A combined gateway and an edge on the shared stack, with authentication and mutual TLS."""
 
 from __future__ import annotations
 
@@ -93,13 +93,13 @@ def secured_gateways(stack: Stack, folder: Path) -> Iterator[Secured]:
     }
     plain, tls = [], []
     with Supervisor(folder / "logs") as supervisor:
-        for number in (1, 2):
+        for number, role in enumerate(("combined", "edge"), 1):
             port, tls_port, wss_port = free_ports(3)
             node = f"secured{number}-{os.getpid()}"
             plain.append(MqttAddress(node, "127.0.0.1", port))
             tls.append(MqttAddress(node, "127.0.0.1", tls_port, wss_port))
             ports = {"LISTENER_SSL_BIND_PORT": str(tls_port), "LISTENER_WSS_BIND_PORT": str(wss_port)}
-            supervisor.start(gateway_part(plain[-1], stack.kafka, stack.store, settings | ports))
+            supervisor.start(gateway_part(plain[-1], stack.kafka, stack.store, settings | ports, role))
         for address in plain:
             supervisor.wait_for(address.node, ROUTED, SECONDS_TO_START)
         device, stranger = authority.issue("device-7"), authority.issue("stranger")

@@ -78,6 +78,7 @@ def operator(stack: Stack, tmp_path: Path) -> Iterator[Operator]:
     database.close()
 
 
+@pytest.mark.roles("edge+combined")
 async def test_what_an_operator_does_reaches_clients(
     operator: Operator, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str,
     unique: Callable[[str], str],
@@ -90,7 +91,7 @@ async def test_what_an_operator_does_reaches_clients(
     peer = await connect(gw1, client_id=name, user_name="ann", keep_alive=50, properties=KEPT)
     seen = await operator.client(name)
     assert (seen["node"], seen["user_name"], seen["keep_alive"], seen["address"]) == (
-        "gw1", "ann", 50, "127.0.0.1",
+        gw1.node, "ann", 50, "127.0.0.1",
     )  # fmt: skip
     listed = await operator.do("GET", "/clients", params={"search": name, "connected": True})
     assert [one["client_id"] for one in listed["items"]] == [name]

@@ -40,7 +40,7 @@ def program(stack: Stack, tmp_path: Path) -> Iterator[TestClient]:
 
 @pytest.mark.timeout(240)
 async def test_the_cluster(
-    program: TestClient, connect: Connecting, gw1: MqttAddress, topic: str, client_id: str
+    stack: Stack, program: TestClient, connect: Connecting, gw1: MqttAddress, topic: str, client_id: str
 ) -> None:
     client = await connect(gw1, client_id=client_id)
     await client.subscribe(topic)
@@ -53,7 +53,7 @@ async def test_the_cluster(
     def is_whole(found: dict[str, dict[str, object]]) -> bool:
         router = found["router"]
         return (
-            found["nodes"]["living"] == 2
+            found["nodes"]["living"] == len(stack.mqtt)
             and router["state"] in ("running", "rolling_over")
             and router["latency_p99_ms"] is not None
             and router["backlog"] is not None
@@ -63,9 +63,9 @@ async def test_the_cluster(
 
     await eventually(lambda: is_whole(overview()), "gateways, router and sessions are seen", 150)
     nodes = {one["node"]: one for one in program.get("/nodes").json()}
-    assert nodes["gw1"]["listeners"]["tcp"] == f"{gw1.host}:{gw1.port}"
-    assert nodes["gw1"]["counters"]["publishes"] >= 1
-    assert nodes["gw1"]["authentication"] == {"providers": [], "source": "none", "error": None}
+    assert nodes[gw1.node]["listeners"]["tcp"] == f"{gw1.host}:{gw1.port}"
+    assert nodes[gw1.node]["counters"]["publishes"] >= 1
+    assert nodes[gw1.node]["authentication"] == {"providers": [], "source": "none", "error": None}
     router = program.get("/router").json()
     assert router["generation"] >= 1
     assert all(one["version"] is not None and one["end"] is not None for one in router["table"])
@@ -79,4 +79,4 @@ async def test_the_cluster(
     readers = {one["name"]: one for one in program.get("/kafka/groups").json()["items"]}
     assert readers["sluicemq-sessions"]["members"] == ["gw1", "gw2"]
     assert readers["router"]["partitions"][0]["offset"] is not None
-    assert program.delete("/nodes/gw1").status_code == 409
+    assert program.delete(f"/nodes/{gw1.node}").status_code == 409

@@ -30,6 +30,7 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
+@pytest.mark.roles("combined+edge")
 async def test_what_came_while_it_was_away(
     connect: Connecting,
     gw1: MqttAddress,

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.live
 
 
 @pytest.mark.mqtt(v3="7.1.2-1")
+@pytest.mark.roles("combined+edge")
 async def test_replay(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[tuple[int, int, int]] = []
     outcome = await replay(first_readings(1_000), 500, gw1, gw2, lambda *numbers: told.append(numbers))
@@ -26,6 +27,7 @@ async def test_replay(gw1: MqttAddress, gw2: MqttAddress) -> None:
     assert told[-1] == (1_000, 1_000, outcome.deliveries)
 
 
+@pytest.mark.roles("combined+edge")
 async def test_travellers(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[str] = []
     stages = [Stage(200, None, "offline"), Stage(500, gw2, "elsewhere"), Stage(700, gw1, "back")]

@@ -63,7 +63,7 @@ def test_the_page_has_what_a_scrape_gives(stack: Stack, running: str, part: str)
 
 
 async def test_numbers_are_true(stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str) -> None:
-    scrape = scrape_of(stack, "gw1")
+    scrape = scrape_of(stack, gw1.node)
     names = ("publishes_total", "publishes_durable_total", "deliveries_total", "clients_accepted_total")
     before = {name: value(scrape.metrics(), f"sluicemq_gateway_{name}") for name in names}
     peer = await connect(gw1)
@@ -77,7 +77,8 @@ async def test_numbers_are_true(stack: Stack, connect: Connecting, gw1: MqttAddr
         assert value(text, f"sluicemq_gateway_{name}") >= before[name] + least
     assert value(text, "sluicemq_gateway_connections") >= 1
     assert value(text, "sluicemq_gateway_subscriptions") >= 1
-    assert value(text, "sluicemq_gateway_router_probe_latency_seconds_count") >= 1
+    combined = scrape_of(stack, "gw1").metrics()  # Only coordinators probe the router.
+    assert value(combined, "sluicemq_gateway_router_probe_latency_seconds_count") >= 1
     router = scrape_of(stack, "router").metrics()
     assert value(router, "sluicemq_router_generation") >= 1
     assert value(router, "sluicemq_router_queries_total") >= 1

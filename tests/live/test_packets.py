@@ -182,17 +182,18 @@ async def test_fifty_announcements_of_256_mebibytes(
     stack_rss: Callable[[str], int], gw1: MqttAddress
 ) -> None:
     """Case M06c: nothing is allocated for what is only announced."""
-    before = stack_rss("gw1")
+    before = stack_rss(gw1.node)
     for _ in range(50):
         async with raw_connection(gw1, 4) as raw:
             raw.send("30FFFFFF7F" + "00" * 10)
             assert await raw.until_end() == b""
-    assert stack_rss("gw1") - before < 20 << 20
+    assert stack_rss(gw1.node) - before < 20 << 20
 
 
+@pytest.mark.roles("combined+edge")
 async def test_fifty_that_stall(stack_rss: Callable[[str], int], gw1: MqttAddress, topic: str) -> None:
     """Case M06c below the limit: what is announced and does not come costs nothing, and the keep alive ends it."""
-    before = stack_rss("gw1")
+    before = stack_rss(gw1.node)
     head = bytes.fromhex("30F0FF03") + len(topic).to_bytes(2, "big") + topic.encode()  # 65,520 bytes
     async with AsyncExitStack() as connections:
         stalled = [
@@ -203,7 +204,7 @@ async def test_fifty_that_stall(stack_rss: Callable[[str], int], gw1: MqttAddres
             raw.send(head)
         for raw in stalled:
             assert re.fullmatch("" if raw.version == 4 else "e0..8d.*", (await raw.until_end()).hex())
-    assert stack_rss("gw1") - before < 20 << 20
+    assert stack_rss(gw1.node) - before < 20 << 20
 
 
 async def test_assigned_client_ids_are_unique(gw1: MqttAddress, gw2: MqttAddress) -> None:

@@ -11,7 +11,8 @@ from tests.live.conftest import Connecting
 
 pytestmark = pytest.mark.live
 
-ROUNDS = 500
+ROUNDS = 250
+"""For each placement of the roles."""
 
 
 def filter_of(number: int, prefix: str) -> tuple[str, str]:
@@ -29,7 +30,7 @@ def filter_of(number: int, prefix: str) -> tuple[str, str]:
 
 
 @pytest.mark.timeout(240, func_only=True)
-async def test_500_rounds(
+async def test_rounds(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, unique: Callable[[str], str]
 ) -> None:
     prefix = unique("suback")

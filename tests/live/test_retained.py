@@ -355,6 +355,7 @@ async def test_a_lasting_session_gets_copies_as_any_message(
         assert message.properties.subscription_identifiers == (77,)
 
 
+@pytest.mark.roles("combined+edge")
 async def test_many_at_once_to_a_client_that_takes_its_time(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:

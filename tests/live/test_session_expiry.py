@@ -31,6 +31,7 @@ async def end(here: Device, how: str) -> None:
 
 
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
+@pytest.mark.roles("edge+combined")
 async def test_time_runs_from_the_end_of_the_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, how: str
 ) -> None:
@@ -56,6 +57,7 @@ async def test_time_runs_from_the_end_of_the_connection(
 
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
 @pytest.mark.parametrize("expiry", [0, FOR_EVER])
+@pytest.mark.roles("combined+edge")
 async def test_the_last_connect_decides(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str, expiry: int, how: str
 ) -> None:

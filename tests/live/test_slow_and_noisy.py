@@ -47,6 +47,7 @@ async def publish_and_take(publisher: Peer, healthy: Peer, topic: str) -> None:
 
 
 @pytest.mark.timeout(240, func_only=True)
+@pytest.mark.roles("combined+edge")
 async def test_slow_consumer(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -55,9 +56,9 @@ async def test_slow_consumer(
     await healthy.subscribe(topic, qos=1)
     async with raw_connection(gw2, 5, keep_alive=600) as slow:
         await slow_subscriber(gw2, slow)
-        before = stack_rss("gw2")
+        before = stack_rss(gw2.node)
         await publish_and_take(publisher, healthy, topic)
-        assert stack_rss("gw2") - before < 64 << 20
+        assert stack_rss(gw2.node) - before < 64 << 20
         slow.send(Unsubscribe(2, ("#",)))
         slow.send("C000")
         slow.writer.transport.resume_reading()  # type: ignore[attr-defined]
@@ -71,6 +72,7 @@ async def test_slow_consumer(
 
 
 @pytest.mark.timeout(240, func_only=True)
+@pytest.mark.roles("combined+edge")
 async def test_qos_0_for_sessions_that_are_away(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -85,7 +87,7 @@ async def test_qos_0_for_sessions_that_are_away(
 
     for begin in range(0, AWAY, 20):
         await within(asyncio.gather(*map(subscribe_and_leave, range(begin, begin + 20))))
-    before = stack_rss("gw1") + stack_rss("gw2")
+    before = stack_rss(gw1.node) + stack_rss(gw2.node)
     for _ in range(AWAY_MESSAGES // WINDOW):
         for _ in range(WINDOW):
             publisher.client.publish(topic, PAYLOAD, 0)
@@ -100,7 +102,7 @@ async def test_qos_0_for_sessions_that_are_away(
                 assert await here.take(1) == ["kept"]
             else:
                 assert await here.raw.until_pong() == b""
-    assert stack_rss("gw1") + stack_rss("gw2") - before < 64 << 20
+    assert stack_rss(gw1.node) + stack_rss(gw2.node) - before < 64 << 20
 
 
 async def junk(address: MqttAddress, seed: int) -> None:
@@ -117,6 +119,7 @@ async def junk(address: MqttAddress, seed: int) -> None:
         pass  # it was reset: the gateway closed with bytes unread
 
 
+@pytest.mark.roles("edge+combined")
 async def test_junk(
     stack: Stack,
     connect: Connecting,
@@ -128,20 +131,21 @@ async def test_junk(
     """500 connections, all to the gateway of the healthy client; how fast it is served, `make bench` tells (junk)."""
     healthy, elsewhere = await connect(gw1), await connect(gw2)
     await healthy.subscribe(topic, qos=1)
-    pids = [stack.pid(part) for part in ("gw1", "gw2")]
-    before = stack_rss("gw1")
+    pids = [stack.pid(part) for part in (gw1.node, gw2.node)]
+    before = stack_rss(gw1.node)
     noise = [asyncio.create_task(junk(gw1, seed)) for seed in range(500)]
     for number in range(100):
         await healthy.publish(topic, str(number))
         await within(healthy.client.ping(), 10.0)
     assert await healthy.payloads(100) == list(map(str, range(100)))
     await within(asyncio.gather(*noise))  # the gateway has ended all of them
-    assert stack_rss("gw1") - before < 64 << 20
-    assert [stack.pid(part) for part in ("gw1", "gw2")] == pids
+    assert stack_rss(gw1.node) - before < 64 << 20
+    assert [stack.pid(part) for part in (gw1.node, gw2.node)] == pids
     await elsewhere.publish(topic, "still there")
     assert await healthy.payloads() == ["still there"]
 
 
+@pytest.mark.roles("edge+combined")
 async def test_silence_is_ended(gw1: MqttAddress) -> None:
     """A connection without a CONNECT is closed in reasonable time (section 3.1.4), ten seconds here."""
     async with raw_connection(gw1) as silent, raw_connection(gw1) as half:

@@ -72,7 +72,7 @@ async def test_who_comes_and_goes(
     assert (said["proto_ver"], said["keepalive"], said["clean_start"]) == (4, 33, True)
     assert not here.retain
     await connect(gw2, V5, name)
-    gone, there = sorted(await watcher.take(2), key=lambda message: message.topic)
+    gone, there = sorted(await watcher.take(2), key=lambda message: message.topic.endswith("/connected"))
     assert gone.topic == f"$SYS/brokers/{gw1.node}/clients/{name}/disconnected"
     assert json.loads(gone.payload)["reason"] == "takenover"
     assert json.loads(gone.payload)["connected_at"] == said["connected_at"]
@@ -80,18 +80,18 @@ async def test_who_comes_and_goes(
 
 
 async def test_values_of_all_gateways_come_to_any(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
+    stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
     watcher = await connect(gw2)
     here = f"$SYS/brokers/{gw1.node}"
     wanted = {"$SYS/brokers", f"{here}/version", f"{here}/uptime", f"{here}/metrics/messages/received"}
     await watcher.subscribe(*wanted, qos=1)
     values: dict[str, str] = {}
-    while (
-        values.keys() != wanted or "," not in values["$SYS/brokers"]
-    ):  # what is retained may be from the start
+    nodes = sorted(address.node for address in stack.mqtt)
+    # The retained list may date from a time when other nodes ran.
+    while values.keys() != wanted or len(values["$SYS/brokers"].split(",")) != len(nodes):
         values |= {message.topic: message.payload.decode() for message in await watcher.take()}
-    assert values["$SYS/brokers"] == f"{gw1.node},{gw2.node}"
+    assert values["$SYS/brokers"] == ",".join(nodes)
     assert int(values[f"{here}/uptime"]) >= 0
     late, everything = await connect(gw2), await connect(gw2)
     await everything.subscribe("#", "+/#", qos=1)
@@ -136,20 +136,22 @@ async def test_each_gateway_writes_its_counters(
     seen: dict[str, HistoricalRecord] = {}
     # The publisher stays, so sooner or later a record has all three.
     wanted = ("connections_now", "publishes", "durable")
-    while len(seen) < 2 or not all(seen[gw1.node].counters[name] for name in wanted):
+    nodes = {address.node for address in stack.mqtt}
+    while not nodes <= seen.keys() or not all(seen[gw1.node].counters[name] for name in wanted):
         message = await asyncio.to_thread(consumer.poll, 0.5)
         if message is not None and message.error() is None:
             record = historical_record.decode(message.key(), message.value())
             seen[record.node] = record
     consumer.close()
-    assert set(seen) == {"gw1", "gw2"}
+    assert {node for node in seen if not node.startswith("secured")} == nodes
 
 
 @pytest.mark.timeout(180)
 async def test_gateways_and_the_router_say_how_they_are(
-    connect: Connecting, stack: Stack, gw1: MqttAddress, topic: str
+    connect: Connecting, stack: Stack, topic: str
 ) -> None:
-    """What stands in `tbmq.sys.state`: both gateways and the router, and that its probes are answered."""
+    """What stands in `tbmq.sys.state`: all gateways and the router, and that its probes are answered."""
+    gw1 = stack.mqtt[0]  # Only coordinators probe the router.
     client = await connect(gw1)
     await client.subscribe(topic)
     consumer = Consumer(
@@ -168,7 +170,7 @@ async def test_gateways_and_the_router_say_how_they_are(
         here = gateways.get(gw1.node)
         return (
             here is not None
-            and len(gateways) == 2
+            and gateways.keys() >= {address.node for address in stack.mqtt}
             and here.connections > 0
             and here.router.latency_ms is not None
             and here.router.backlog is not None

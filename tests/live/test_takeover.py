@@ -28,6 +28,7 @@ def check_farewell(came: bytes, version: int) -> None:
 
 
 @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
+@pytest.mark.roles("edge+combined")
 async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
     connect: Connecting,
     gw1: MqttAddress,

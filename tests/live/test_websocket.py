@@ -120,6 +120,7 @@ async def test_frames(gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: C
     assert sorted(await witness.payloads(3)) == ["gone", "one", "two"]
 
 
+@pytest.mark.roles("edge+combined")
 async def test_a_slow_client_costs_bounded_memory(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting, stack_rss: Callable[[str], int]
 ) -> None:
@@ -133,13 +134,13 @@ async def test_a_slow_client_costs_bounded_memory(
         await slow.send(write_packet(Subscribe(1, (Subscription(topic, 0),)), V5))
         await within(slow.recv())
         slow.transport.pause_reading()
-        before = stack_rss("gw2")
+        before = stack_rss(gw2.node)
         for _ in range(10):
             await within(
                 asyncio.gather(*(publisher.client.publish(topic, bytes(30_000), 1) for _ in range(100)))
             )
             await healthy.take(100)
-        assert stack_rss("gw2") - before < 48 << 20
+        assert stack_rss(gw2.node) - before < 48 << 20
         slow.transport.resume_reading()
         await slow.send(PINGREQ)
         delivered, came = 0, b""
@@ -151,6 +152,7 @@ async def test_a_slow_client_costs_bounded_memory(
         assert delivered < 1_000 * 30_000
 
 
+@pytest.mark.roles("combined+edge")
 async def test_junk_and_silence_are_ended(gw1: MqttAddress) -> None:
     """Half a request, and a handshake without a CONNECT, end with the connect timeout; what is no HTTP, at once."""
 

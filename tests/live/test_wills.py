@@ -84,6 +84,7 @@ async def test_the_will_of_a_client_that_is_replaced(
     await watcher.publish(topic, b"", retain=True)
 
 
+@pytest.mark.roles("edge+combined")
 async def test_when_a_delayed_will_goes_out(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -176,6 +177,7 @@ async def closed_at(raw: Raw) -> float:
 
 
 @pytest.mark.mqtt(v3="3.1.2-24", v5="3.1.2-22")
+@pytest.mark.roles("edge+combined")
 async def test_keep_alive_counts_packets_from_the_client(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
@@ -213,6 +215,7 @@ async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
         await asyncio.sleep(0.5)
 
 
+@pytest.mark.roles("combined+edge")
 async def test_no_keep_alive_is_no_deadline(gw1: MqttAddress, topic: str) -> None:
     """M48 (d), as far as patience goes: MQTT 3.1.1 with 0 outlives one with 1."""
     async with (

@@ -1,4 +1,4 @@
-"""The embedded stack's own promises: every part comes back, and a stack is made as it was asked for."""
+"""The embedded stack's own promises: a stack is made as it was asked for."""
 
 from __future__ import annotations
 
@@ -11,26 +11,18 @@ import pytest
 from admin.errors import AdminError, UsageError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.ports import free_ports
+from tests.roles import edge_count
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("part", ["gw2", "router", "sink", "valkey"])
-@pytest.mark.system
-def test_a_killed_part_comes_back(stack: Stack, part: str) -> None:
-    pid = stack.pid(part)
-    before = stack.kill(part)
-    stack.wait_restarted(part, before)
-    assert stack.pid(part) != pid
-    assert stack.restarts(part) == before + 1
-
-
-@pytest.mark.live
-def test_addresses(stack: Stack) -> None:
-    assert [address.node for address in stack.mqtt] == ["gw1", "gw2"]
+def test_addresses(stack: Stack, pytestconfig) -> None:
+    edges = ["edge1", "edge2"][: edge_count(pytestconfig)]
+    assert [address.node for address in stack.mqtt] == ["gw1", "gw2", *edges]
     for address in stack.mqtt:
         socket.create_connection((address.host, address.port), timeout=5).close()
     assert sorted(path.name for path in (stack.data / "logs").iterdir()) == [
         "admin.log",
+        *(f"{edge}.log" for edge in edges),
         "gw1.log",
         "gw2.log",
         "kafka.log",

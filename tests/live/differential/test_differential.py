@@ -56,6 +56,7 @@ def differences(start_mosquitto, unique):
 
 @pytest.mark.live
 @for_each_batch
+@pytest.mark.roles("combined+edge")
 async def test_sluicemq_behaves_like_mosquitto(differences, stack, gw1, gw2, seeds):
     partitions = partition_count(stack.kafka, stack.topics.publishes)
     if report := await differences(Broker("SluiceMQ", (gw1.port, gw2.port), partitions, TIMEOUT), seeds):

@@ -27,3 +27,9 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     )
     with embedded_stack(options) as stack:
         yield stack
+
+
+@pytest.fixture
+def gateway_pair(stack):
+    """Always the combined gateways, which these tests kill by name."""
+    return stack.mqtt[:2]

@@ -105,9 +105,12 @@ async def test_a_part_is_killed_in_the_middle(
             for name, (client, _) in flows.items()
         }
         await publish(range(MESSAGES // 2))
+        pid = stack.pid(part)
         restarts = stack.kill(part)
         await publish(range(MESSAGES // 2, MESSAGES))
         await asyncio.to_thread(stack.wait_restarted, part, restarts)
+        assert stack.pid(part) != pid
+        assert stack.restarts(part) == restarts + 1
         await publish(range(MESSAGES, MESSAGES + 1))
         expected = [str(number) for number in range(MESSAGES + 1)]
         for name, (_, qos) in flows.items():
