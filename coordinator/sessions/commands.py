@@ -11,11 +11,11 @@ from dataclasses import replace
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.session_event import APPLICATION, CommandGiven, Subscription
 from contracts.session_record import SessionRecord, subscription_key
+from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
 from contracts.topics import is_exclusive
 from coordinator.sessions.effects import Effect, Reply, Store, Subscribe, Unsubscribe
-from edge.gateway.subscriptions.exclusive import together
 
 SUCCESS, NO_SUBSCRIPTION_EXISTED = 0x00, 0x11
 IMPLEMENTATION_SPECIFIC, FILTER_INVALID = 0x83, 0x8F
@@ -50,7 +50,7 @@ def changed(
             yield Store(subscription_key(client_id, made.filter), made)
             yield Subscribe(client_id, session.node, made, kind)
     for filter in event.filters:
-        gone = [one for one in together(filter, held) if held.pop(one, None) is not None]
+        gone = [one for one in ended_together(filter, held) if held.pop(one, None) is not None]
         reasons.append(SUCCESS if gone else NO_SUBSCRIPTION_EXISTED)
         for one in gone:
             yield Store(subscription_key(client_id, one), None)
