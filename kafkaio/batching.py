@@ -1,4 +1,4 @@
-"""What is appended to Kafka gathers while more comes: many records at the cost of a few."""
+"""Batches appends to Kafka under load, without delaying a single one."""
 
 from __future__ import annotations
 
@@ -11,19 +11,18 @@ Item = TypeVar("Item")
 
 
 class Batcher(Generic[Item]):
-    """What comes after a pause goes at once; what comes close behind waits for its end, and goes together."""
+    """An item that follows a pause is flushed at once; later ones wait for the next batch."""
 
     def __init__(self, append: Callable[[], None], pause: float, longest: float | None = None) -> None:
-        """Nothing waits yet.
+        """Create it in the event loop.
 
         Args:
-            append: Called in the event loop when it is time: begins a round, and takes from `items` what it can.
-            pause: Seconds between rounds.
-            longest: The more there was in a round, the longer the next one gathers, up to so many seconds; None: all
-                are alike.
+            append: Called when a batch is due. It calls `begin_round` and takes from `items`.
+            pause: Seconds between batches.
+            longest: If given, the pause grows with the size of the last batch, up to this many seconds.
         """
         self.items: deque[Item] = deque()
-        """What waits, the oldest first."""
+        """The waiting items, oldest first."""
         self._append = append
         self._least, self._longest = pause, pause if longest is None else longest
         self._pause = pause
@@ -31,10 +30,10 @@ class Batcher(Generic[Item]):
         self._loop = asyncio.get_running_loop()
 
     def add(self, item: Item) -> None:
-        """Have it wait for its round, which may be now."""
+        """Queue an item, and flush if a batch is due."""
         self.items.append(item)
         if len(self.items) > 1:
-            return  # whoever was first has seen to it
+            return  # the first item has scheduled the batch
         since = self._loop.time() - self._begun_at
         if since >= self._pause:
             self._append()
@@ -42,6 +41,6 @@ class Batcher(Generic[Item]):
             self._loop.call_later(self._pause - since, self._append)
 
     def begin_round(self) -> None:
-        """What waits is appended now, whether it was time or not."""
+        """Note that a batch begins now."""
         self._begun_at = self._loop.time()
         self._pause = min(self._longest, self._least * max(1, len(self.items)))

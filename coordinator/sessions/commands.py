@@ -1,7 +1,4 @@
-"""What an administrator changes about a session without a connection, and what is replied. Pure.
-
-Where there is a connection its gateway does it, as if the client had asked (changes.py).
-"""
+"""An administrator's changes to an offline session. Pure. For a connected client, its node applies them."""
 
 from __future__ import annotations
 
@@ -30,14 +27,7 @@ def reply(event: CommandGiven, outcome: str, reasons: tuple[int, ...] = ()) -> R
 def changed(
     client_id: str, session: SessionRecord, held: dict[str, Subscription], event: CommandGiven
 ) -> Iterator[Effect]:
-    """Change the subscriptions of a session that has no connection.
-
-    Args:
-        client_id: Whose.
-        session: Its session.
-        held: Its subscriptions by filter, which are changed.
-        event: What is wanted.
-    """
+    """Apply a command to `held`, an offline session's subscriptions by filter."""
     kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
     reasons: list[int] = []
     for wanted in event.subscriptions:
@@ -45,7 +35,7 @@ def changed(
         reasons.append(wanted.qos if reason is None else reason)
         if reason is None:
             before = held.get(wanted.filter)
-            floors = wanted.floors if before is None else before.floors  # replaced, nothing is missed
+            floors = wanted.floors if before is None else before.floors  # a replacement must miss no message
             held[wanted.filter] = made = replace(wanted, floors=floors, by_administrator=True)
             yield Store(subscription_key(client_id, made.filter), made)
             yield Subscribe(client_id, session.node, made, kind)
@@ -60,10 +50,8 @@ def changed(
 
 def _refusal(filter: str, kind: str) -> int | None:
     """Why a session without a connection can't have a subscription; None when it can."""
-    if is_exclusive(filter):  # a gateway has to claim it for a client that is there
+    if is_exclusive(filter):  # only a connected client can claim it
         return FILTER_INVALID
-    if (
-        is_group(filter) and kind == APPLICATION_KIND
-    ):  # a gateway has to look for the entity, and to join the group
+    if is_group(filter) and kind == APPLICATION_KIND:  # its node must check the topic and join the group
         return IMPLEMENTATION_SPECIFIC
     return None

@@ -1,8 +1,7 @@
-"""What the owner of a partition has to write, as data.
+"""The writes that a session owner decides on, as data.
 
-`Store`, `StoreRemoval`, `Answer`, `Reply`, `Disconnect`, `Release` and `PublishWill` belong into the one transaction
-that also moves the group's offset. The others go elsewhere, and must be done before that transaction commits: a crash
-between repeats them, which changes nothing.
+`Store`, `StoreRemoval`, `Answer`, `Reply`, `Disconnect`, `Release` and `PublishWill` are committed with the group's
+offset. The others are idempotent, and complete before that commit.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ class StoreRemoval:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """To a gateway that asked."""
+    """For a node's response topic."""
 
     node: str
     client_id: str
@@ -50,7 +49,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class Disconnect:
-    """To a gateway whose connection has to go."""
+    """For a node's disconnect topic."""
 
     node: str
     wanted: DisconnectWanted
@@ -58,18 +57,18 @@ class Disconnect:
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """As `Clear`, of a member of share groups: what others may get goes back to them, in the same transaction."""
+    """`Clear` for a member of share groups; the same transaction returns its queued messages to them."""
 
     client_id: str
     subscriptions: tuple[Subscription, ...]
     """The shared ones."""
     sent: tuple[int, ...] | None
-    """Offsets that its connection had sent and seen no acknowledgement of; None where nobody knows."""
+    """Offsets of unacknowledged deliveries; None if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class PublishWill:
-    """In `tbmq.msg.all`: a will whose gateway does not publish it any more. If it had begun to, it may be there."""
+    """A will for `tbmq.msg.all`, unless its node has already written it."""
 
     client_id: str
     kept: KeptWill
@@ -94,19 +93,19 @@ class Subscribe:
     node: str
     subscription: Subscription
     kind: str = DEVICE_KIND
-    """As contracts.subscription_record has it."""
+    """See `contracts.subscription_record`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Clear:
-    """A `cleared` in `tbmq.msg.persisted`: what is stored for the client is void."""
+    """A `cleared` event in `tbmq.msg.persisted`, which discards the client's queue."""
 
     client_id: str
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveTopic:
-    """Nobody needs an APPLICATION's Kafka topic any more."""
+    """Delete an APPLICATION's Kafka topic."""
 
     client_id: str
 

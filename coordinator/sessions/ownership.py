@@ -6,14 +6,11 @@ A session is in one of three states, or there is none:
                             │                   ▲ │
                             └─ended, will waits─► LINGERING       expiry ──► (none)
 
-A connection keeps its session: while it is CONNECTED, or its will waits (LINGERING), whoever connects under the same
-client id is kept as `pending`, the holder's node is told to disconnect, and the grant comes with its `ended`, or when
-the node is lost. So there is never more than one granted connection (I7). A session of expiry 0 ends with its
-connection. A will that its node can publish no more is published from here (kept_wills.py), when its delay or its
-session is over (I8).
+While a session is CONNECTED or LINGERING, a new connection waits as `pending`, and the holder's node is asked to
+disconnect. The grant follows the holder's end or the loss of its node, so at most one connection is granted (I7). A
+will that its node does not publish is published from here, when its delay or its session ends (I8).
 
-It knows no Kafka, no clock and no node but those named in events. What it does is a function of its records and of the
-events' order alone, so an owner that takes over in the middle goes on exactly where the last commit was.
+It does no I/O and reads no clock, so a new owner continues exactly from the last commit.
 """
 
 from __future__ import annotations
@@ -84,13 +81,13 @@ from coordinator.sessions.removals import Removals
 from coordinator.sessions.wills import StoredWills
 
 QUOTA_EXCEEDED = 0x97
-"""Reason code of whoever would have one session too many."""
+"""The reason code when a session limit is reached."""
 
 REMOVAL_DELAY_MS = 600_000
-"""How long an APPLICATION's Kafka topic outlives the session, unless told otherwise."""
+"""How long an APPLICATION's Kafka topic outlives the session by default."""
 
 MOST_WILL_BYTES = 16 << 20
-"""Wills that one step publishes, in bytes about: what Kafka takes well within a transaction's time."""
+"""Approximate bytes of wills in one step, which keeps its transaction well within the timeout."""
 
 MOST_EFFECTS = 20_000
 """A step ends no further session once it has this many effects, because CONNECTs wait for its transaction."""
@@ -98,27 +95,27 @@ MOST_EFFECTS = 20_000
 _NO_SESSIONS = Census()
 
 Process = tuple[str, str]
-"""One life of a gateway: its node id, and its boot."""
+"""An incarnation of a node: its node id and its boot."""
 
 
 class Ownership:
     """The sessions of one partition."""
 
     def __init__(self, removal_delay_ms: int = REMOVAL_DELAY_MS, quotas: Quotas | None = None) -> None:
-        """Args: `quotas` says who may have no session; None: everybody may."""
+        """Args: `quotas` is None without session limits."""
         self._quotas = quotas
         self._applications = 0
         self._sessions: dict[str, SessionRecord] = {}
         self._subscriptions: dict[str, dict[str, Subscription]] = {}
         self._inbound: dict[str, dict[int, InboundExchange]] = {}
         self._held: dict[Process, set[str]] = {}
-        """Clients by the process that has their connection, or their will."""
+        """Client ids by the incarnation that has their connection or their delayed will."""
         self._waiting: set[str] = set()
         """Clients with a pending connection."""
         self._expiries: list[tuple[int, str]] = []
-        """A heap; entries that the session has overtaken are passed over."""
+        """A heap; outdated entries are skipped."""
         self._progress: dict[str, Progress] = {}
-        """How far persistent applications are."""
+        """The positions of persistent applications."""
         self._wills = StoredWills()
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
@@ -155,7 +152,7 @@ class Ownership:
             self._inbound.get(client_id, {}).pop(part, None)
 
     def session(self, client_id: str) -> SessionRecord | None:
-        """A client's session as it stands."""
+        """A client's current session."""
         return self._sessions.get(client_id)
 
     def subscriptions(self, client_id: str) -> tuple[Subscription, ...]:
@@ -195,7 +192,7 @@ class Ownership:
         yield from self._wills.keep(client_id, event.connection, event.will)
         yield self._store(client_id, replace(session, pending=replace(event, will=None)))
         if session.node == event.node and session.boot != event.boot:
-            # A node id has one process at a time, so the other one is gone; should it live, it was told to disconnect.
+            # A node id has one incarnation at a time, so the holder has ended.
             yield from self._release(
                 client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session)
             )
@@ -212,7 +209,7 @@ class Ownership:
             return
         expiry = session.expiry if event.expiry is None else event.expiry
         lingers = session.state == CONNECTED and event.will_delay and expiry
-        # Another life of the node knows nothing of the connection, but that it is gone.
+        # Another boot (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
         if is_known and not lingers and not event.is_will_left:
@@ -221,9 +218,13 @@ class Ownership:
             yield from self._release(client_id, session.expiry, session.ended_at_ms, now_ms, _sent(session))
         elif lingers:
             lingering = replace(
-                session, state=LINGERING, expiry=expiry, ended_at_ms=event.at_ms,
-                sent=sent or (), is_sent_unknown=sent is None,
-            )  # fmt: skip
+                session,
+                state=LINGERING,
+                expiry=expiry,
+                ended_at_ms=event.at_ms,
+                sent=sent or (),
+                is_sent_unknown=sent is None,
+            )
             yield self._store(client_id, lingering)
         else:
             yield from self._release(client_id, expiry, event.at_ms, now_ms, sent)
@@ -290,7 +291,7 @@ class Ownership:
         elif event.action == DISCONNECT:
             yield reply(event, NOT_CONNECTED)
 
-    # time, and nodes that are gone
+    # timers and lost nodes
 
     @property
     def next_deadline_ms(self) -> int | None:
@@ -300,10 +301,7 @@ class Ownership:
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
-        """End sessions whose time is over, the longest overdue first, so many at most.
-
-        As many wills as are due are published, and topics removed.
-        """
+        """End up to `most` expired sessions, oldest first; also publish due wills and remove due topics."""
         effects: list[Effect] = [*self.removals.due(now_ms), *self._wills.due(now_ms, most, MOST_WILL_BYTES)]
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
@@ -319,14 +317,14 @@ class Ownership:
 
     @property
     def processes(self) -> set[Process]:
-        """The gateways' lives that hold a session here, or wait for one."""
+        """The incarnations that hold a session here, or wait for one."""
         return set(self._held) | {
             (pending.node, pending.boot) for _, pending in self._pending_of(self._waiting)
         }
 
     @property
     def is_waiting(self) -> bool:
-        """Whether anybody waits for another connection's end."""
+        """Whether a takeover is pending."""
         return bool(self._waiting)
 
     @property
@@ -335,10 +333,9 @@ class Ownership:
         return {client_id: self._sessions[client_id] for client_id in self._waiting}
 
     def lose(self, process: Process, now_ms: int, most: int = 1_000) -> list[Effect]:
-        """A gateway is gone: so are its connections, so many at most, those that wait included.
+        """Drop a lost node's pending connections, and release up to `most` of its sessions.
 
-        Call it only when every event that the gateway had got into the log has been applied, and again for as long as
-        the gateway is among `processes`.
+        Call it only after all of the node's events, and repeat it while the node is in `processes`.
         """
         effects: list[Effect] = []
         for client_id, pending in list(self._pending_of(self._waiting)):
@@ -350,7 +347,7 @@ class Ownership:
             if room <= 0 or len(effects) >= MOST_EFFECTS:
                 break
             session = self._sessions[client_id]
-            # Should it live after all, then it has to disconnect whom others may now let in.
+            # If the node is still running, it must close the connection (I7).
             wanted = DisconnectWanted(client_id, session.connection, is_lost=True)
             effects.append(Disconnect(session.node, wanted))
             released = list(
@@ -365,14 +362,19 @@ class Ownership:
     def _release(
         self, client_id: str, expiry: int, ended_at_ms: int, now_ms: int, sent: tuple[int, ...] | None
     ) -> Iterator[Effect]:
-        """The session's connection is over; whoever waits for that is let in. `sent` is None if nobody knows it."""
+        """End the session's connection and grant the pending one. `sent` is None if unknown."""
         session = self._sessions[client_id]
         pending = session.pending
         if expiry and not session.is_cleared:
             offline = replace(
-                session, state=OFFLINE, expiry=expiry, ended_at_ms=ended_at_ms, pending=None,
-                sent=sent or (), is_sent_unknown=sent is None,
-            )  # fmt: skip
+                session,
+                state=OFFLINE,
+                expiry=expiry,
+                ended_at_ms=ended_at_ms,
+                pending=None,
+                sent=sent or (),
+                is_sent_unknown=sent is None,
+            )
             stored = self._store(client_id, offline)
             if pending is None:
                 yield stored
@@ -389,39 +391,49 @@ class Ownership:
         if session is not None:
             expires_at_ms = session.expires_at_ms
             has_expired = expires_at_ms is not None and expires_at_ms <= now_ms
-            # One of another type is owed nothing that it could be given: what is kept stands elsewhere.
+            # The two client types queue messages in different places, so a change of type ends the session.
             if connect.clean_start or has_expired or connect.client_type != session.client_type:
                 yield from self._end(client_id, _known_sent(session), now_ms)  # [MQTT-3.1.2-4]
                 session = None
             else:
                 yield from self._wills.settle_waiting(client_id, connect.at_ms)
         granted = SessionRecord(
-            CONNECTED, connect.node, connect.boot, connect.connection, connect.expiry, connect.protocol,
-            connect.client_type, connect.at_ms,
+            CONNECTED,
+            connect.node,
+            connect.boot,
+            connect.connection,
+            connect.expiry,
+            connect.protocol,
+            connect.client_type,
+            connect.at_ms,
             is_persistent=connect.expiry > 0 or (session is not None and session.is_persistent),
-            warning=connect.warning, user_name=connect.user_name, address=connect.address,
-            keep_alive=connect.keep_alive, clean_start=connect.clean_start,
+            warning=connect.warning,
+            user_name=connect.user_name,
+            address=connect.address,
+            keep_alive=connect.keep_alive,
+            clean_start=connect.clean_start,
             sent=() if session is None else session.sent,
             is_sent_unknown=session is not None and session.is_sent_unknown,
-        )  # fmt: skip
+        )
         yield self._store(client_id, granted)
         if granted.is_persistent and granted.client_type == APPLICATION:
             yield from self.removals.cancel(client_id)
         answer = Granted(
-            client_id, connect.connection, session is not None, connect.expiry,
-            self.subscriptions(client_id), self.inbound(client_id),
+            client_id,
+            connect.connection,
+            session is not None,
+            connect.expiry,
+            self.subscriptions(client_id),
+            self.inbound(client_id),
             moved=session is not None and session.node != connect.node,
             sent=granted.sent,
             is_sent_unknown=granted.is_sent_unknown,
             application=self._progress.get(client_id),
-        )  # fmt: skip
+        )
         yield Answer(connect.node, client_id, answer)
 
     def _settle_will(self, client_id: str, offline: SessionRecord, back_at_ms: int) -> Iterator[Effect]:
-        """The will of a connection that is over, if it is the owner's: it goes out, or waits, for its session lasts.
-
-        `back_at_ms` is when its client has come back; as long as it has not, the present.
-        """
+        """Publish or schedule an ended connection's will. `back_at_ms` is when the client reconnected, or now."""
         kept = self._wills.of(client_id, offline.connection)
         if kept is None:
             return
@@ -432,13 +444,13 @@ class Ownership:
             yield self._wills.wait(client_id, kept, due_at_ms)
 
     def _leave_groups(self, client_id: str, node: str) -> Iterator[Effect]:
-        """Its gateway could not say that a client is offline, so nothing more is to be sent to it meanwhile."""
+        """Mark a client as offline in its share groups, because its node could not."""
         for subscription in self.subscriptions(client_id):
             if is_group(subscription.filter):
                 yield Subscribe(client_id, node, subscription)
 
     def _end(self, client_id: str, sent: tuple[int, ...] | None, now_ms: int) -> Iterator[Effect]:
-        """The session is no more, nor anything that was kept for it. `sent` is None if nobody knows it."""
+        """Delete the session and all its state. `sent` is None if unknown."""
         session = self._sessions[client_id]
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
         shared = tuple(one for one in self.subscriptions(client_id) if is_group(one.filter))
@@ -502,7 +514,7 @@ def _ended_at(session: SessionRecord, now_ms: int) -> int:
 
 
 def _sent(session: SessionRecord) -> tuple[int, ...] | None:
-    """What a connection that is over had sent and seen no acknowledgement of; None where it could not tell."""
+    """The unacknowledged deliveries of a lost connection; None if unknown."""
     return _known_sent(session) if session.state == LINGERING else None
 
 

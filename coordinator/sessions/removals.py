@@ -1,7 +1,6 @@
-"""Which applications' Kafka topics are to be removed, and when: a pure part of `Ownership`.
+"""Schedules the deletion of applications' Kafka topics. Pure.
 
-A topic is not removed at once when nobody needs it any more. The router's table names it until it is read anew, and the
-client may come back.
+It is delayed because the router's table may still name the topic, and the client may return.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from collections.abc import Iterator
 from coordinator.sessions.effects import RemoveTopic, StoreRemoval
 
 _AT_ONCE = 20
-"""Topics removed in one round: Kafka takes some milliseconds for each, and sessions wait meanwhile."""
+"""Topics deleted in one batch; each takes some milliseconds, while CONNECTs wait."""
 
 
 class Removals:
@@ -22,23 +21,23 @@ class Removals:
         self._delay_ms = delay_ms
         self._due: dict[str, int] = {}
         self._heap: list[tuple[int, str]] = []
-        """Entries that were overtaken are passed over."""
+        """A heap; outdated entries are skipped."""
 
     def put(self, client_id: str, due_at_ms: int | None) -> None:
-        """Take what was stored; None for no more."""
+        """Restore a stored entry; None deletes it."""
         self._due.pop(client_id, None)
         if due_at_ms is not None:
             self._due[client_id] = due_at_ms
             heapq.heappush(self._heap, (due_at_ms, client_id))
 
     def queue(self, client_id: str, now_ms: int) -> StoreRemoval:
-        """Nobody needs a client's topic any more."""
+        """Schedule a deletion."""
         due_at_ms = now_ms + self._delay_ms
         self.put(client_id, due_at_ms)
         return StoreRemoval(client_id, due_at_ms)
 
     def cancel(self, client_id: str) -> Iterator[StoreRemoval]:
-        """A client needs its topic again."""
+        """Cancel a deletion."""
         if client_id in self._due:
             self.put(client_id, None)
             yield StoreRemoval(client_id, None)
@@ -49,7 +48,7 @@ class Removals:
         return self._heap[0][0] if self._heap else None
 
     def due(self, now_ms: int) -> Iterator[RemoveTopic | StoreRemoval]:
-        """Remove those whose time has come, the longest overdue first, some at a time."""
+        """Delete a batch of due topics, oldest first."""
         left = _AT_ONCE
         while self._heap and self._heap[0][0] <= now_ms and left:
             at_ms, client_id = heapq.heappop(self._heap)

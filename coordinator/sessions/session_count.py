@@ -1,4 +1,4 @@
-"""Asks Kafka how many sessions other owners have: one request, for the group's offsets and what stands beside them."""
+"""Reads the other owners' session counts from the metadata of the group's offsets."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ class SessionCountReader:
     """For one thread."""
 
     def __init__(self, kafka: Kafka, group: str, topic: str, partitions: int) -> None:
-        """Args: the owners' group, and the topic of whose partitions it commits offsets."""
-        # Past what transactions have open: a writer that died in one must not hold up everybody who connects.
+        """Args: the owners' group and its topic."""
+        # Not read_committed: a dead owner's open transaction must not delay every CONNECT.
         self._consumer = new_consumer(kafka, {"group.id": group, "isolation.level": "read_uncommitted"})
         self._topic, self._partitions = topic, partitions
 
     def read(self, without: Collection[int]) -> Census:
-        """The sessions of all partitions but some.
+        """The session count of all partitions except these.
 
         Raises:
             KafkaException: Kafka does not answer.
@@ -35,5 +35,5 @@ class SessionCountReader:
         return sum((decode(place.metadata or "") for place in found), Census())
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Disconnect."""
         self._consumer.close()

@@ -1,8 +1,7 @@
-"""The wills of one partition's clients, as their owner keeps them: pure data.
+"""The stored wills of one partition. Pure.
 
-A will is kept from its connection's `connect` on. While the gateway lives, the gateway publishes it, and the end of the
-connection ends it here. It is the owner's when the gateway is lost, or leaves it to the owner: then it is published at
-once, or waits for its Will Delay Interval. Publishing it and ending it here are one transaction.
+A will is stored with its CONNECT. If its node publishes it, the connection's end deletes it. If the node is lost or
+leaves it to the owner, as a remote edge always does, one transaction publishes and deletes it after its delay.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ class StoredWills:
     def __init__(self) -> None:
         self._wills: dict[str, dict[str, KeptWill]] = {}
         self._due: list[tuple[int, str, str]] = []
-        """A heap; entries of wills that wait no more are passed over."""
+        """A heap; outdated entries are skipped."""
 
     def __len__(self) -> int:
         return sum(map(len, self._wills.values()))
@@ -42,7 +41,7 @@ class StoredWills:
     # steps
 
     def keep(self, client_id: str, connection: str, will: Will | None) -> Iterator[Store]:
-        """A connection asks to be let in."""
+        """Store the will of a CONNECT."""
         if will is not None:
             yield self._store(client_id, KeptWill(connection, will))
 
@@ -53,16 +52,16 @@ class StoredWills:
             yield self._store(client_id, replace(kept, begun_at_ms=begun.at_ms))
 
     def wait(self, client_id: str, kept: KeptWill, due_at_ms: int) -> Store:
-        """It is published at this time, unless it is dropped before."""
+        """Schedule a will."""
         return self._store(client_id, replace(kept, due_at_ms=due_at_ms))
 
     def drop(self, client_id: str, connection: str) -> Iterator[Store]:
-        """It is void, or its node has published it."""
+        """Delete a will without publishing it."""
         if self._remove(client_id, connection) is not None:
             yield Store(will_key(client_id, connection), None)
 
     def settle_waiting(self, client_id: str, back_at_ms: int) -> Iterator[PublishWill | Store]:
-        """The client came back at this time, and its session goes on: no will is published any more [MQTT-3.1.3-9]."""
+        """The session was resumed at this time: publish the wills due by then and drop the others [MQTT-3.1.3-9]."""
         for kept in list(self._wills.get(client_id, {}).values()):
             if kept.due_at_ms is None:
                 continue
@@ -70,7 +69,7 @@ class StoredWills:
             yield from (self.publish if is_due else self.drop)(client_id, kept.connection)
 
     def publish(self, client_id: str, connection: str) -> Iterator[PublishWill | Store]:
-        """Its time has come, and it is the owner's."""
+        """Publish and delete a will."""
         kept = self._remove(client_id, connection)
         if kept is not None:
             yield PublishWill(client_id, kept)
@@ -84,7 +83,7 @@ class StoredWills:
         return self._due[0][0] if self._due else None
 
     def due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[PublishWill | Store]:
-        """Publish those that have waited long enough: so many, and about so many bytes, at most."""
+        """Publish due wills, up to a count and an approximate size."""
         while self._due and self._due[0][0] <= now_ms and most > 0 and most_bytes > 0:
             at_ms, client_id, connection = heapq.heappop(self._due)
             kept = self.of(client_id, connection)

@@ -1,9 +1,7 @@
-"""Commits what was decided, if it still holds: consume, transform, produce, all or nothing.
+"""Commits a dispatcher's decisions if the chosen members still exist.
 
-When all that was chosen stands in Kafka, but before it is committed, the members are looked at once more: whoever has
-left or gone meanwhile makes the dispatcher decide again. So an owner that ends a session, after it has written that the
-client is no member any more, finds each message that went into it: either that stands in the log by then, or the
-dispatcher has seen that the member has left.
+Members are checked again between the flush and the commit. So an owner that ends a session, after writing its
+tombstones, finds every message sent to it: either the message is in the log, or the dispatcher decides again.
 """
 
 from __future__ import annotations
@@ -22,11 +20,11 @@ from kafkaio.groups.role import GroupBatch
 from kafkaio.transactions import Transaction
 
 Decided = Sequence[tuple[DispatchedPartition, Sequence[Write]]]
-"""Partitions and what follows for them."""
+"""Partitions and their writes."""
 
 
 class MembersChangedError(Exception):
-    """Somebody who was chosen is not what they were any more."""
+    """A chosen member has left or changed."""
 
 
 class Commits:

@@ -5,11 +5,9 @@
     nobody online, but a persistent member                     → parked: the persisted log, key = the group
     no member                                                  → dropped
 
-Which of those online it is, is for the group's strategy (`strategies`). What is parked is given, all of it, to the
-first persistent member that comes back, before anything newer.
+The group's strategy chooses among online members. The first persistent member to return gets all parked messages.
 
-`take` shows it records in the log's order; `plan` and `give` answer with writes, which are all to be committed together
-with the state; if they are not, `undo` them or begin anew from what was committed. It knows no Kafka and no clock.
+`take` receives records in log order. `plan` and `give` return writes to commit with the state; otherwise `undo` them.
 """
 
 from __future__ import annotations
@@ -25,12 +23,12 @@ from contracts.shared_record import DispatchState, RecordHeaders, is_group, is_o
 from coordinator.shares.strategies import UNKNOWN, Origin, Strategies, Strategy
 from coordinator.subscriptions.groups import Member
 
-PORTION = 500  # parked messages given out in one transaction, which others wait behind …
+PORTION = 500  # parked messages in one transaction …
 PORTION_BYTES = 8 << 20  # … and their bytes
 
 MembersOf = Callable[[str], Sequence[Member]]
 Nodes = Collection[str] | None
-"""The gateways that live; None while nobody knows."""
+"""The reachable nodes; None if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +41,7 @@ class SharedMessage:
     value: bytes
     headers: RecordHeaders
     origin: Origin = UNKNOWN
-    """What a strategy may look at; not known of what was parked, as nothing is chosen for that."""
+    """The strategy's input; unknown for parked messages, which need none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +60,7 @@ class Deliver:
 
 @dataclass(frozen=True, slots=True)
 class Park:
-    """Kept for whoever comes back."""
+    """Store a message until a member returns."""
 
     message: SharedMessage
     sequence: int
@@ -70,7 +68,7 @@ class Park:
 
 @dataclass(frozen=True, slots=True)
 class Unpark:
-    """These offsets of a group's parked messages were given out; None: all of them are void."""
+    """Remove these offsets from a group's parked messages; None removes all."""
 
     group: str
     offsets: tuple[int, ...] | None
@@ -88,14 +86,14 @@ Write = Deliver | Park | Unpark | Mark
 
 
 def receiver(members: Sequence[Member], nodes: Nodes = None) -> Member | None:
-    """Who gets what a group has parked: a member that it is kept for, or when there is none any more, any other."""
+    """The online member that gets the parked messages; a persistent one if the group has any."""
     lasting = [member for member in members if _is_lasting(member)]
     candidates = [member for member in lasting or members if member.is_online]
     return next((member for member in candidates if _is_here(member, nodes)), next(iter(candidates), None))
 
 
 def is_abandoned(members: Sequence[Member]) -> bool:
-    """Whether nobody is left to whom parked messages could go, now or later."""
+    """Whether no member can ever receive the parked messages."""
     return not any(member.is_online or _is_lasting(member) for member in members)
 
 
@@ -117,27 +115,27 @@ class Dispatch:
     """One partition's groups."""
 
     state: DispatchState = field(default_factory=DispatchState)
-    """As it is to be committed with the writes."""
+    """Committed with the writes."""
     parked: set[str] = field(default_factory=set)
     """Groups with parked messages."""
     strategies: Strategies = field(default_factory=Strategies)
-    """By which members are chosen."""
+    """Choose among online members."""
     dropped: int = 0
     """Messages that the last `plan` found no member for."""
     unreadable: int = 0
-    """Records of no known form."""
+    """The number of invalid records."""
     pending: list[SharedMessage] = field(default_factory=list)
     """Taken, and not planned or not committed yet."""
     _choosing: dict[str, Strategy] = field(default_factory=dict)
     _before: tuple[int, frozenset[str]] | None = None
 
     def take(self, offset: int, value: bytes | None, headers: RecordHeaders) -> None:
-        """Take the next record; a repeat, or one before `next_offset`, is passed over."""
+        """Take the next record, skipping duplicates and those before `next_offset`."""
         if offset < self.state.next_offset:
             return
         self.state.next_offset = offset + 1
         if is_answer(headers):
-            return  # The router asks itself how far it has written.
+            return  # a router probe
         try:
             route = decode_route(headers)
             if not is_group(route.filter):
@@ -146,7 +144,7 @@ class Dispatch:
         except RecordError:
             self.unreadable += 1
             return
-        # What comes back from a member was written once, by a transaction or by whom it could not be delivered.
+        # A returned message is written once, so it needs no duplicate check.
         if not is_of_dispatcher(route.partition) and self.state.repeats.is_repeat(
             route.partition, route.offset, "", route.filter
         ):
@@ -155,7 +153,7 @@ class Dispatch:
         self.pending.append(SharedMessage(route.filter, record.qos, value or b"", headers, origin))
 
     def plan(self, members_of: MembersOf, nodes: Nodes = None) -> list[Write]:
-        """Choose for all that is pending. `committed` when the writes are."""
+        """Choose members for the pending messages. Call `planned` after the commit."""
         self._begin()
         self.dropped = 0
         writes: list[Write] = []
@@ -163,7 +161,7 @@ class Dispatch:
             members = members_of(message.group)
             chosen = self._choose(message, members, nodes)
             delivery = None if chosen is None else Deliver(message, self.state.sequence, chosen)
-            # Behind what is parked, nothing newer overtakes it; both are given out together.
+            # A new message is parked behind older ones, to keep the order.
             if delivery is not None and not (delivery.is_into_session and message.group in self.parked):
                 self._number()
                 writes.append(delivery)
@@ -179,9 +177,9 @@ class Dispatch:
     def give(
         self, group: str, parked: Iterable[tuple[int, SharedMessage]], receiver: Member | None, is_last: bool
     ) -> list[Write]:
-        """Give out some of what a group has parked, the oldest, by offset; None: to nobody, all of it is void.
+        """Deliver a group's oldest parked messages; without a receiver, discard all.
 
-        Only while nothing is pending: the state that is committed has what was taken.
+        Nothing may be pending, because the committed state covers every record taken.
         """
         self._begin()
         given = list(parked)
@@ -210,7 +208,7 @@ class Dispatch:
         self._before = None
 
     def undo(self) -> None:
-        """What `plan` or `give` wrote was not committed: as if it had not been asked."""
+        """Revert a `plan` or `give` that was not committed."""
         if self._before is not None:
             self.state.sequence, parked = self._before
             self.parked = set(parked)
@@ -227,7 +225,7 @@ class Dispatch:
         online = [member for member in members if member.is_online]
         here = [member for member in online if _is_here(member, nodes)]
         if not here:
-            # Whoever's gateway is gone gets it when they come back, if their session lasts.
+            # A persistent member on an unreachable node gets it after reconnecting.
             lasting = [member for member in members if message.qos and _is_lasting(member)]
             here = [member for member in lasting if member.is_online] if lasting else online
         if not here:
@@ -240,7 +238,7 @@ class Dispatch:
 
 
 def _is_lasting(member: Member) -> bool:
-    """Whether messages can wait for a member: it will come back, and may be sent more than QoS 0."""
+    """Whether messages can be queued for a member."""
     return member.is_persistent and member.qos > 0
 
 

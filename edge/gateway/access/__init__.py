@@ -1,8 +1,5 @@
-"""Who is let in, and what it may do: the gateway's side of `identity`.
+"""Authentication and authorization of MQTT clients: the edge's side of `identity`.
 
-    CONNECT ─► entrance ─► (providers, away from the event loop) ─► sessions
-                  │
-                  └─► admitted ◄── watching (the database, once a second)
-
-Nobody gets to the sessions, or ends another connection of its client id, before it has proven who it is.
+A client reaches the sessions, and can take over another connection, only once it is authenticated. Its password and
+authentication data go to the providers and never to Kafka.
 """

@@ -1,7 +1,4 @@
-"""Access put together from the configuration: the entrance, who is admitted, and what changes that.
-
-A gateway without providers and without a database has none of it.
-"""
+"""The facade of the access package. A node without providers and without an identity database does not load it."""
 
 from __future__ import annotations
 
@@ -10,9 +7,9 @@ from collections.abc import Callable
 
 from contracts.state_record import Authentication
 from edge.gateway.access.admitted import Admitted
-from edge.gateway.access.authenticator import Authenticator, Entry, LetIn
+from edge.gateway.access.authenticator import Accept, Authenticator, Entry
 from edge.gateway.access.chains import Chains, described
-from edge.gateway.access.rejected import TurnedAway
+from edge.gateway.access.rejected import RejectedClients
 from edge.gateway.access.watching import Sources, Watching
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
@@ -25,51 +22,57 @@ from identity.stored_providers import StoredProviders
 from identity.unauthorized import UnauthorizedClients
 from telemetry.counters import Counters
 
-_NOBODY_ASKED = Authentication()
+_NO_PROVIDERS = Authentication()
 
 
 class Access:
-    """Who is let in, and what it may do."""
+    """Authenticates clients and keeps their permissions current."""
 
     def __init__(
-        self, chain: Chain, database: Database | None, counters: Counters, timeout: float, let_in: LetIn,
-        drop_denied: Callable[[Connection], None], chains: Chains | None = None,
-        in_force: Authentication = _NOBODY_ASKED,
-    ) -> None:  # fmt: skip
-        """Prepare to let clients in.
+        self,
+        chain: Chain,
+        database: Database | None,
+        counters: Counters,
+        timeout: float,
+        accept: Accept,
+        drop_denied: Callable[[Connection], None],
+        chains: Chains | None = None,
+        in_force: Authentication = _NO_PROVIDERS,
+    ) -> None:
+        """Connect the components.
 
         Args:
-            chain: Who judges them.
-            database: Whose rules and blocks take effect while it is open; closed at the end.
-            counters: The gateway's.
-            timeout: Seconds for a judgement.
-            let_in: To the sessions.
-            drop_denied: Ends those of a connection's subscriptions that its permissions allow no more.
-            chains: Makes the chain anew when the database says so; None: it stays.
-            in_force: What is told of a chain that stays.
+            chain: The initial providers.
+            database: Watched for changed rules and blocks; `close` closes it.
+            counters: The node's.
+            timeout: Seconds for an authentication.
+            accept: Receives authenticated CONNECTs.
+            drop_denied: Ends the subscriptions that a connection's permissions no longer allow.
+            chains: Rebuilds the chain when the database changes; None if it is fixed.
+            in_force: Describes a fixed chain.
         """
         self._chains = chains
         self._in_force = in_force
         self._database = database
         self._admitted = Admitted(drop_denied)
-        self._turned_away: TurnedAway | None = None
+        self._rejected: RejectedClients | None = None
         self._watching: Watching | None = None
         if database is not None:
-            self._turned_away = TurnedAway(UnauthorizedClients(database).record)
-        self._entrance = Authenticator(
-            Entry(chain, self._admitted, counters, let_in, timeout, self._turned_away)
+            self._rejected = RejectedClients(UnauthorizedClients(database).record)
+        self._authenticator = Authenticator(
+            Entry(chain, self._admitted, counters, accept, timeout, self._rejected)
         )
         if database is not None:
             sources = Sources(database, StoredCredentials(database), BlockedClients(database), chains)
-            self._watching = Watching(sources, self._admitted, self._entrance)
+            self._watching = Watching(sources, self._admitted, self._authenticator)
 
     @property
     def in_force(self) -> Authentication:
-        """The providers that are asked, for people."""
+        """The active providers, for status reports."""
         return self._in_force if self._chains is None else self._chains.in_force
 
     async def start(self) -> None:
-        """Find out who is blocked; from then on clients may come.
+        """Load the block list; call it before accepting clients.
 
         Raises:
             DatabaseUnavailableError: The database does not answer.
@@ -78,34 +81,37 @@ class Access:
             await self._watching.start()
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
-        """A client wants in."""
-        self._entrance.connect(connection, event)
+        """Authenticate a CONNECT."""
+        self._authenticator.connect(connection, event)
 
     def auth_received(self, connection: Connection, event: AuthReceived) -> None:
-        """A client goes on with enhanced authentication, or begins it anew."""
-        self._entrance.conversing.received(connection, event)
+        """Handle an AUTH: a response to a challenge, or the start of a re-authentication."""
+        self._authenticator.enhanced.received(connection, event)
 
     def ended(self, connection: Connection) -> None:
-        """A connection is over."""
-        self._entrance.ended(connection)
+        """Forget a connection."""
+        self._authenticator.ended(connection)
 
     async def close(self) -> None:
-        """Let nobody in any more, write down who was turned away, and let go of the database."""
-        await self._entrance.close()
+        """Stop authenticating, record the last rejections, and close the database."""
+        await self._authenticator.close()
         if self._watching is not None:
             await self._watching.stop()
         self._admitted.close()
-        if self._turned_away is not None:
-            await self._turned_away.close()
+        if self._rejected is not None:
+            await self._rejected.close()
         if self._database is not None:
             await asyncio.to_thread(self._database.close)
 
 
 def open_access(
-    database_url: str | None, counters: Counters, timeout: float, let_in: LetIn,
+    database_url: str | None,
+    counters: Counters,
+    timeout: float,
+    accept: Accept,
     drop_denied: Callable[[Connection], None],
-) -> Access:  # fmt: skip
-    """Access with the providers that the environment, or else the database, names; arguments as for `Access`.
+) -> Access:
+    """Create `Access` with the providers that the environment or the database configures.
 
     Raises:
         InvalidError: A provider's setting is wrong, or one needs a database.
@@ -114,7 +120,7 @@ def open_access(
     if database_url is None:
         settings = load_settings()
         return Access(
-            settings.chain(), None, counters, timeout, let_in, drop_denied, in_force=described(settings)
+            settings.chain(), None, counters, timeout, accept, drop_denied, in_force=described(settings)
         )
     database = open_database(database_url)
     try:
@@ -123,4 +129,4 @@ def open_access(
     except BaseException:
         database.close()
         raise
-    return Access(chain, database, counters, timeout, let_in, drop_denied, chains)
+    return Access(chain, database, counters, timeout, accept, drop_denied, chains)

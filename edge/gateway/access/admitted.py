@@ -1,4 +1,4 @@
-"""The connections that are let in, or about to be, with what they are let in as; and what ends that."""
+"""The identities of authenticated connections, and their expiry."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from edge.gateway.connections.connection import Connection
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 
-_LONGEST_WAIT = 3_600.0  # seconds between looks at the clock of the day, which may be set meanwhile
+_LONGEST_WAIT = 3_600.0  # seconds between checks of the wall clock, which may be adjusted
 
 
 class Admitted:
-    """Connection → its identity, from the proof on to the end."""
+    """Maps each authenticated connection to its identity."""
 
     def __init__(self, drop_denied: Callable[[Connection], None]) -> None:
-        """`drop_denied`: ends those of a connection's subscriptions that its permissions allow no more."""
+        """Args: `drop_denied` ends the subscriptions that a connection's permissions no longer allow."""
         self.needs_recheck = False
         """Whether a connection was accepted on data that may have changed since it was read."""
         self._drop_denied = drop_denied
@@ -30,11 +30,11 @@ class Admitted:
         return iter(list(self._identities.items()))
 
     def get(self, connection: Connection) -> Identity | None:
-        """What a connection was let in as."""
+        """A connection's identity."""
         return self._identities.get(connection)
 
     def add(self, connection: Connection, identity: Identity) -> None:
-        """A client has proven who it is, for the first time or again."""
+        """Record an authentication or re-authentication."""
         self._identities[connection] = identity
         self._forget_timer(connection)
         connection.permissions = identity.permissions
@@ -42,7 +42,7 @@ class Admitted:
             self._expire(connection, identity.expires_at)
 
     def change(self, connection: Connection, identity: Identity) -> None:
-        """What it may do has changed: what it does no more is ended."""
+        """Apply new permissions, dropping the will and the subscriptions that they deny."""
         self.add(connection, identity)
         permissions = connection.permissions
         if permissions is None:
@@ -52,19 +52,19 @@ class Admitted:
         self._drop_denied(connection)
 
     def remove(self, connection: Connection) -> None:
-        """It is over."""
+        """Forget a connection."""
         self._identities.pop(connection, None)
         self._forget_timer(connection)
 
     def end(self, connection: Connection, reason: ReasonCode) -> None:
-        """Send a client away, wherever it stands."""
+        """Disconnect a client, or reject its pending CONNECT."""
         if connection.core.state is State.CONNECTED:
             connection.disconnect(reason)
         else:
             connection.refuse(reason)
 
     def close(self) -> None:
-        """Wait for no one's end any more."""
+        """Cancel the expiry timers."""
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()

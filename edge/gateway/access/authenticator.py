@@ -1,7 +1,7 @@
-"""The entrance: each CONNECT is judged by the block list and the providers, before the sessions hear of it.
+"""Checks each CONNECT against the block list and the providers.
 
-Judgements of several clients are under way at a time, and never more than so many. Of one client id, the CONNECT that
-came last wins, whichever is judged first: an earlier one that is judged later is told that it was taken over.
+A bounded number of authentications run concurrently. Among those of one client id, the last CONNECT wins: an earlier
+one that finishes later is rejected as taken over.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
 from edge.gateway.access.identities import identity_of, reason_of
-from edge.gateway.access.rejected import TurnedAway
+from edge.gateway.access.rejected import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import ConnectReceived
 from edge.mqtt.packets import Connect
@@ -31,47 +31,49 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-LetIn = Callable[[Connection, ConnectReceived], None]
+Accept = Callable[[Connection, ConnectReceived], None]
 
-_MOST_AT_A_TIME = 2_000  # judgements: some KB each; a provider that is that far behind serves nobody in time
+_MOST_AT_A_TIME = (
+    2_000  # authentications of a few KB each; a provider with a longer queue would time out anyway
+)
 
 
 @dataclass(frozen=True)
 class Entry:
-    """What the entrance works with."""
+    """The authenticator's dependencies."""
 
     chain: Chain
-    """To begin with; the entrance closes it."""
+    """The initial providers; the authenticator closes them."""
     admitted: Admitted
     counters: Counters
-    let_in: LetIn
-    """To the sessions."""
+    accept: Accept
+    """Receives authenticated CONNECTs."""
     timeout: float
-    """Seconds that a client has from its CONNECT on."""
-    turned_away: TurnedAway | None = None
-    """None where there is no database."""
+    """Seconds from CONNECT until authentication must be complete."""
+    rejected: RejectedClients | None = None
+    """None without a database."""
     most_at_a_time: int = _MOST_AT_A_TIME
 
 
 class Authenticator:
-    """Where clients come in."""
+    """Runs one task for each pending authentication."""
 
     def __init__(self, entry: Entry) -> None:
         self._entry = entry
         self._chain = entry.chain
         self._closing: set[asyncio.Task[None]] = set()
         self.blocked = BlockList(())
-        """Who is kept out; a newer one is put here."""
+        """The current block list."""
         self.revision = 0
-        """Grows when something in the database has changed, so that a judgement knows whether it may be stale."""
-        self._judging: dict[Connection, asyncio.Task[None]] = {}
+        """Counts database changes, so that an authentication can detect that its result may be stale."""
+        self._pending: dict[Connection, asyncio.Task[None]] = {}
         self._arrivals: dict[str, list[Connection]] = {}
         self._overtaken: set[Connection] = set()
         self._is_closed = False
-        self.conversing = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout)
+        self.enhanced = EnhancedAuthentication(entry.chain, entry.admitted, entry.timeout)
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
-        """A client wants in."""
+        """Authenticate a CONNECT."""
         packet = event.packet
         connection.client_id = packet.client_id or f"auto-{uuid.uuid4().hex}"  # [MQTT-3.1.3-6]
         attempt = _attempt(connection, packet)
@@ -84,45 +86,47 @@ class Authenticator:
         method = packet.properties.authentication_method
         if method is None and chain.is_open:
             self._entry.admitted.add(connection, identity_of(attempt, OPEN))
-            self._entry.let_in(connection, event)
+            self._entry.accept(connection, event)
             return
-        if len(self._judging) >= self._entry.most_at_a_time:
+        if len(self._pending) >= self._entry.most_at_a_time:
             self._refuse(connection, attempt, ReasonCode.SERVER_UNAVAILABLE, "too many others wait")
             return
         self._arrivals.setdefault(connection.client_id, []).append(connection)
-        task = asyncio.get_running_loop().create_task(self._judge(connection, event, attempt))
-        self._judging[connection] = task
-        task.add_done_callback(lambda _: self._judged(connection))
+        task = asyncio.get_running_loop().create_task(self._authenticate(connection, event, attempt))
+        self._pending[connection] = task
+        task.add_done_callback(lambda _: self._finished(connection))
 
     def ended(self, connection: Connection) -> None:
-        """A connection is over: who waits for nothing any more is not judged."""
-        if (task := self._judging.get(connection)) is not None:
+        """Cancel a closed connection's authentication."""
+        if (task := self._pending.get(connection)) is not None:
             task.cancel()
-        self.conversing.ended(connection)
+        self.enhanced.ended(connection)
         self._entry.admitted.remove(connection)
 
     def replace(self, chain: Chain) -> None:
-        """Judge whoever comes from now on by another chain; the former one ends with the judgements under way."""
+        """Use a new chain. The old one is closed when its pending authentications have finished."""
         former, self._chain = self._chain, chain
-        under_way = [*self._judging.values(), *self.conversing.replace(chain)]
-        task = asyncio.get_running_loop().create_task(_close_after(former, under_way))
+        pending = [*self._pending.values(), *self.enhanced.replace(chain)]
+        task = asyncio.get_running_loop().create_task(_close_after(former, pending))
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)
 
     async def close(self) -> None:
-        """Judge nobody any more."""
+        """Reject pending and future CONNECTs."""
         self._is_closed = True
-        tasks = list(self._judging.values())
-        for connection in list(self._judging):
+        tasks = list(self._pending.values())
+        for connection in list(self._pending):
             connection.refuse(ReasonCode.SERVER_SHUTTING_DOWN)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        await self.conversing.close()
+        await self.enhanced.close()
         await asyncio.gather(*self._closing)
         await self._chain.close()
 
-    async def _judge(self, connection: Connection, event: ConnectReceived, attempt: ConnectAttempt) -> None:
+    async def _authenticate(
+        self, connection: Connection, event: ConnectReceived, attempt: ConnectAttempt
+    ) -> None:
         revision = self.revision
         try:
             async with asyncio.timeout(self._entry.timeout):
@@ -141,24 +145,24 @@ class Authenticator:
             connection.refuse(ReasonCode.SESSION_TAKEN_OVER)
             return
         self._overtake(connection)
-        self._let_in(connection, event, attempt, answer, is_stale=revision != self.revision)
+        self._accept(connection, event, attempt, answer, is_stale=revision != self.revision)
 
     async def _wait_for_earlier(self, connection: Connection) -> None:
         """Do not overtake earlier connections of this client id whose pipelined packets would be lost (I15)."""
         arrivals = self._arrivals[connection.client_id]
         earlier = arrivals[: arrivals.index(connection)]
-        if tasks := [self._judging[other] for other in earlier if other.core.has_pending_input]:
+        if tasks := [self._pending[other] for other in earlier if other.core.has_pending_input]:
             await asyncio.wait(tasks)
 
     async def _answer(
         self, connection: Connection, packet: Connect, attempt: ConnectAttempt
     ) -> Success | Failure | None:
-        """What the providers say; None where the client was told already."""
+        """The providers' result; None if the client has been rejected already."""
         method = packet.properties.authentication_method
         if method is None:
             return await self._chain.authenticate(attempt)
         data = packet.properties.authentication_data
-        answer = await self.conversing.begin(connection, method, data, attempt)
+        answer = await self.enhanced.begin(connection, method, data, attempt)
         if answer is None:
             self._refuse(
                 connection, attempt, ReasonCode.BAD_AUTHENTICATION_METHOD, "no provider knows its method"
@@ -168,18 +172,23 @@ class Authenticator:
             return answer.success
         return answer
 
-    def _let_in(
-        self, connection: Connection, event: ConnectReceived, attempt: ConnectAttempt, success: Success,
-        *, is_stale: bool,
-    ) -> None:  # fmt: skip
+    def _accept(
+        self,
+        connection: Connection,
+        event: ConnectReceived,
+        attempt: ConnectAttempt,
+        success: Success,
+        *,
+        is_stale: bool,
+    ) -> None:
         identity = identity_of(attempt, success)
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value
         self._entry.admitted.add(connection, identity)
         if connection.core.state is State.CLOSED:
-            return  # what it has proven has ended already
-        self._entry.let_in(connection, event)
+            return  # its credentials have already expired
+        self._entry.accept(connection, event)
         if is_stale:
             self._entry.admitted.needs_recheck = True
 
@@ -189,8 +198,8 @@ class Authenticator:
                 return
             self._overtaken.add(earlier)
 
-    def _judged(self, connection: Connection) -> None:
-        task = self._judging.pop(connection)
+    def _finished(self, connection: Connection) -> None:
+        task = self._pending.pop(connection)
         self._overtaken.discard(connection)
         arrivals = self._arrivals[connection.client_id]
         arrivals.remove(connection)
@@ -198,10 +207,10 @@ class Authenticator:
             del self._arrivals[connection.client_id]
         if not task.cancelled() and (error := task.exception()) is not None:
             connection.refuse(ReasonCode.UNSPECIFIED_ERROR)
-            log.error("a client was not judged", exc_info=error)
+            log.error("Authentication failed unexpectedly", exc_info=error)
 
     def _is_blocked(self, connection: Connection, attempt: ConnectAttempt) -> bool:
-        """Whether a client is blocked; it is told so."""
+        """Reject a client if it is blocked, and return whether it is."""
         if not self.blocked:
             return False
         block = self.blocked.find(attempt.client_id, attempt.username, attempt.address or "", epoch_ms())
@@ -212,19 +221,23 @@ class Authenticator:
     def _refuse(self, connection: Connection, attempt: ConnectAttempt, reason: ReasonCode, why: str) -> None:
         self._entry.counters.refused += 1
         self._entry.counters.unauthorized += 1
-        if self._entry.turned_away is not None:
-            self._entry.turned_away.note(attempt.client_id, attempt.address or "", attempt.username, why)
+        if self._entry.rejected is not None:
+            self._entry.rejected.note(attempt.client_id, attempt.address or "", attempt.username, why)
         connection.refuse(reason)
 
 
-async def _close_after(chain: Chain, judgements: Collection[asyncio.Task[None]]) -> None:
-    if judgements:
-        await asyncio.wait(judgements)
+async def _close_after(chain: Chain, pending: Collection[asyncio.Task[None]]) -> None:
+    if pending:
+        await asyncio.wait(pending)
     await chain.close()
 
 
 def _attempt(connection: Connection, packet: Connect) -> ConnectAttempt:
     return ConnectAttempt(
-        connection.client_id, packet.user_name, packet.password, connection.certificates,
-        connection.host or None, not packet.client_id,
-    )  # fmt: skip
+        connection.client_id,
+        packet.user_name,
+        packet.password,
+        connection.certificates,
+        connection.host or None,
+        not packet.client_id,
+    )

@@ -1,7 +1,4 @@
-"""The chain of providers that is in force, and what the database wants to be: built anew when that has changed.
-
-A chain that cannot be built leaves the former one in force, and nobody is let in by less than before.
-"""
+"""Rebuilds the provider chain when its settings change. If that fails, the previous chain stays active."""
 
 from __future__ import annotations
 
@@ -19,36 +16,36 @@ log = logging.getLogger(__name__)
 
 
 class Choices(Protocol):
-    """What is asked when something has changed (`identity.stored_providers.StoredProviders`)."""
+    """Implemented by `identity.stored_providers.StoredProviders`."""
 
     def choices(self) -> ProviderChoices:
-        """All that is chosen."""
+        """The stored provider settings."""
         ...
 
 
 @dataclass(frozen=True)
 class Rebuilt:
-    """What has become of changed choices."""
+    """The result of a rebuild."""
 
     choices: ProviderChoices
     chain: Chain | None
-    """None: it cannot be built."""
+    """None if the settings are invalid."""
     in_force: Authentication
 
 
 class Chains:
-    """Makes chains of the environment and the database's choices."""
+    """Builds chains from the environment and the stored settings."""
 
     def __init__(self, stored: Choices, lookup: CredentialsLookup) -> None:
-        """Nothing is asked yet."""
+        """The database is not read until `first`."""
         self._stored = stored
         self._lookup = lookup
         self._choices: ProviderChoices | None = None
         self.in_force = Authentication()
-        """What the gateway tells of it."""
+        """The active providers, for status reports."""
 
     def first(self) -> Chain:
-        """The chain to begin with; blocking.
+        """Build the initial chain. Blocks.
 
         Raises:
             InvalidError: It cannot be built.
@@ -61,7 +58,7 @@ class Chains:
         return chain
 
     def rebuild(self) -> Rebuilt | None:
-        """What has become of the choices since `taken`; None: they are the same. Blocking, for a thread.
+        """Build a chain if the settings have changed since `taken`. Blocks.
 
         Raises:
             DatabaseUnavailableError: The database does not answer.
@@ -73,18 +70,18 @@ class Chains:
             settings = _settings(choices)
             return Rebuilt(choices, settings.chain(self._lookup), described(settings))
         except InvalidError as error:
-            log.error("the authentication providers stay as they are: %s", error)
+            log.error("Keeping the previous authentication providers: %s", error)
             now = self.in_force
             return Rebuilt(choices, None, Authentication(now.providers, now.source, str(error)))
 
     def taken(self, rebuilt: Rebuilt) -> None:
-        """It is in force from now on."""
+        """Record that a rebuild has been applied."""
         self._choices = rebuilt.choices
         self.in_force = rebuilt.in_force
 
 
 def described(settings: AuthenticationSettings) -> Authentication:
-    """What a gateway tells of its providers."""
+    """The active providers, for status reports."""
     return Authentication(settings.providers, settings.source)
 
 

@@ -17,7 +17,7 @@ from identity.conversation import Challenge, Conversation, Proven
 
 
 class EnhancedAuthentication:
-    """The conversations that are under way, one for each connection at most."""
+    """The exchanges in progress, at most one for each connection."""
 
     def __init__(self, chain: Chain, admitted: Admitted, timeout: float) -> None:
         """`timeout`: seconds for a re-authentication."""
@@ -30,12 +30,12 @@ class EnhancedAuthentication:
     async def begin(
         self, connection: Connection, method: str, data: bytes | None, attempt: ConnectAttempt
     ) -> Proven | Failure | None:
-        """The conversation of a CONNECT; None where no provider knows its method."""
+        """Run a CONNECT's exchange; None if no provider supports its method."""
         conversation = self._chain.converse(method, attempt)
         return None if conversation is None else await self._converse(connection, conversation, data)
 
     def received(self, connection: Connection, event: AuthReceived) -> None:
-        """AUTH came: the answer to a challenge, or the wish to authenticate again."""
+        """Handle an AUTH: a response to a challenge, or the start of a re-authentication."""
         packet = event.packet
         expected = self._expected.get(connection)
         identity = self._admitted.get(connection)
@@ -46,25 +46,25 @@ class EnhancedAuthentication:
         elif connection not in self._again and identity is not None and identity.conversed is not None:
             data = packet.properties.authentication_data
             task = asyncio.get_running_loop().create_task(
-                self._converse_again(connection, identity, identity.conversed, data)
+                self._reauthenticate(connection, identity, identity.conversed, data)
             )
             self._again[connection] = task
             task.add_done_callback(lambda _: self._again.pop(connection, None))
             return
-        self._admitted.end(connection, ReasonCode.PROTOCOL_ERROR)  # nobody asked for it now
+        self._admitted.end(connection, ReasonCode.PROTOCOL_ERROR)  # an unexpected AUTH
 
     def ended(self, connection: Connection) -> None:
-        """A connection is over."""
+        """Cancel a closed connection's re-authentication."""
         if (task := self._again.get(connection)) is not None:
             task.cancel()
 
     def replace(self, chain: Chain) -> list[asyncio.Task[None]]:
-        """Converse by another chain from now on; returns the re-authentications that go on by the former one."""
+        """Use a new chain. Returns the re-authentications that still use the old one."""
         self._chain = chain
         return list(self._again.values())
 
     async def close(self) -> None:
-        """Converse with nobody any more."""
+        """Cancel all re-authentications."""
         tasks = list(self._again.values())
         for task in tasks:
             task.cancel()
@@ -86,10 +86,10 @@ class EnhancedAuthentication:
             answer = await conversation.go_on(data)
         return answer
 
-    async def _converse_again(
+    async def _reauthenticate(
         self, connection: Connection, identity: Identity, attempt: ConnectAttempt, data: bytes | None
     ) -> None:
-        """A re-authentication; all else goes on meanwhile, as what was proven before."""
+        """The previous identity applies until this has finished."""
         method = connection.core.authentication_method
         conversation = self._chain.converse(method or "", attempt, identity.proven_name)
         answer: Proven | Failure = Failure("no provider knows its method")
@@ -103,9 +103,9 @@ class EnhancedAuthentication:
             is_over = ReasonCode.SERVER_BUSY if answer.is_temporary else ReasonCode.NOT_AUTHORIZED
             self._admitted.end(connection, is_over)  # [MQTT-4.12.1-2]
         elif connection.core.state is State.CONNECTED:
-            anew = identity_of(attempt, answer.success)
-            anew.conversed = attempt
-            self._admitted.change(connection, anew)
+            renewed = identity_of(attempt, answer.success)
+            renewed.conversed = attempt
+            self._admitted.change(connection, renewed)
             self._admitted.needs_recheck = True
             connection.core.authenticate(ReasonCode.SUCCESS, answer.data)
             connection.changed()

@@ -1,4 +1,4 @@
-"""What a connection is let in as, and until when."""
+"""The identity of an authenticated connection."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ class Identity:
     username: str | None
     """The user name of CONNECT."""
     address: str
-    """The host that it comes from."""
+    """The client's host."""
     rules: Rules
     proven_name: str | None = None
     """What `${username}` stands for in the rules; None: the user name of CONNECT."""
     credentials_id: int | None = None
-    """The stored credentials that it was let in by."""
+    """The stored credentials that authenticated it."""
     expires_at: float | None = None
     """Seconds since 1970."""
     conversed: ConnectAttempt | None = field(default=None, repr=False)
-    """Of a client that named an authentication method: its CONNECT, for when it authenticates again."""
+    """Its CONNECT, kept for re-authentication if it named a method."""
 
     @property
     def permissions(self) -> Permissions | None:
-        """Its rules, filled in; None where they allow everything, so that nothing needs to be looked up."""
+        """Its rules with placeholders expanded; None if they allow everything."""
         if self.rules.publish is None and self.rules.subscribe is None:
             return None
         name = self.username if self.proven_name is None else self.proven_name
@@ -39,11 +39,16 @@ class Identity:
 
 
 def identity_of(attempt: ConnectAttempt, success: Success) -> Identity:
-    """What a client is let in as."""
+    """The identity that a successful authentication establishes."""
     return Identity(
-        attempt.client_id, attempt.username, attempt.address or "", success.rules, success.username,
-        success.credentials_id, success.expires_at,
-    )  # fmt: skip
+        attempt.client_id,
+        attempt.username,
+        attempt.address or "",
+        success.rules,
+        success.username,
+        success.credentials_id,
+        success.expires_at,
+    )
 
 
 def reason_of(failure: Failure, attempt: ConnectAttempt, has_method: bool) -> ReasonCode:
@@ -51,5 +56,5 @@ def reason_of(failure: Failure, attempt: ConnectAttempt, has_method: bool) -> Re
     if failure.is_temporary:
         return ReasonCode.SERVER_UNAVAILABLE
     if has_method or (attempt.username is None and attempt.password is None):
-        return ReasonCode.NOT_AUTHORIZED  # there is nothing of that kind that could be bad
+        return ReasonCode.NOT_AUTHORIZED  # it sent no user name or password
     return ReasonCode.BAD_USER_NAME_OR_PASSWORD

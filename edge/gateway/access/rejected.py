@@ -1,7 +1,6 @@
-"""The list of unauthorized clients, as a gateway adds to it: gathered for a second, written in a thread.
+"""Records rejected clients in the identity database, in batches and from a thread.
 
-Whoever may not come in decides how often it tries, so what waits is bounded, and a database that does not answer costs
-nothing but the lines.
+The queue is bounded, because clients control how often they retry. A database outage only loses entries.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ from identity.unauthorized import Unauthorized
 
 log = logging.getLogger(__name__)
 
-_PERIOD = 1.0  # seconds for which lines are gathered, as each transaction costs the disk
-_MOST = 1_000  # client ids that wait; more are only counted among the refused
+_PERIOD = 1.0  # seconds for a batch to accumulate
+_MOST = 1_000  # queued client ids; further rejections are only counted
 
 
-class TurnedAway:
-    """Gathers, and has the lines written."""
+class RejectedClients:
+    """Batches rejections by client id."""
 
     def __init__(self, record: Callable[[Iterable[Unauthorized]], None]) -> None:
         """`record`: `identity.unauthorized.UnauthorizedClients.record`; it blocks."""
@@ -34,7 +33,7 @@ class TurnedAway:
         self._loop = asyncio.get_running_loop()
 
     def note(self, client_id: str, address: str, username: str | None, reason: str) -> None:
-        """A client was turned away."""
+        """Record a rejection."""
         before = self._lines.get(client_id)
         if before is None and len(self._lines) >= _MOST:
             return
@@ -69,4 +68,4 @@ class TurnedAway:
         try:
             await asyncio.to_thread(self._record, lines.values())
         except IdentityError as error:
-            log.warning("%d clients that were turned away are not on the list: %s", len(lines), error)
+            log.warning("Cannot record %d rejected clients: %s", len(lines), error)

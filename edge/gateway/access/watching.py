@@ -1,7 +1,7 @@
-"""Changes in the database reach connections that are open: looked for once a second, in a thread.
+"""Applies changes in the identity database to open connections.
 
-Asked are only the revisions, in one small query; credentials, blocks and providers are read when theirs has changed.
-Other providers judge whoever comes from then on; who was let in before stays in.
+One small query polls the revisions; credentials, blocks and providers are read only when theirs has changed. New
+providers apply to new connections only.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from identity.errors import IdentityError
 log = logging.getLogger(__name__)
 
 PERIOD = 1.0
-"""Seconds between looks, so that a change takes effect within two."""
+"""Seconds between polls."""
 
 
 class Revisions(Protocol):
-    """What is asked each time (`identity.database.Database`)."""
+    """Implemented by `identity.database.Database`."""
 
     def revisions(self) -> dict[Group, int]:
         """The revision of each group."""
@@ -39,18 +39,18 @@ class Revisions(Protocol):
 
 
 class CredentialsById(Protocol):
-    """What is asked after a change (`identity.stored_credentials.StoredCredentials`)."""
+    """Implemented by `identity.stored_credentials.StoredCredentials`."""
 
     def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
-        """Those of these ids that there still are."""
+        """The credentials with these ids that still exist."""
         ...
 
 
 class Blocks(Protocol):
-    """What is asked after a change (`identity.blocked.BlockedClients`)."""
+    """Implemented by `identity.blocked.BlockedClients`."""
 
     def list(self) -> list[Block]:
-        """All."""
+        """All blocks."""
         ...
 
 
@@ -62,34 +62,34 @@ class Sources:
     credentials: CredentialsById
     blocks: Blocks
     chains: Chains | None = None
-    """None: the providers stay as they are."""
+    """None if the providers are fixed."""
 
 
 @dataclass(frozen=True)
 class _Found:
-    """What a look has brought."""
+    """The result of a poll."""
 
     revisions: Mapping[Group, int]
     credentials: Mapping[int, Credentials] | None
-    """None: they have not changed."""
+    """None if unchanged."""
     blocked: BlockList | None
-    """None: it has not changed."""
+    """None if unchanged."""
     ended: Collection[Connection] = ()
-    """Whom the new list keeps out."""
+    """The connections that the new list blocks."""
     rebuilt: Rebuilt | None = None
-    """Other providers; None: they have not changed."""
+    """None if unchanged."""
 
 
 class Watching:
-    """Looks, and has what changed take effect."""
+    """Polls in a thread and applies changes in the event loop."""
 
     def __init__(
-        self, sources: Sources, admitted: Admitted, entrance: Authenticator, period: float = PERIOD
+        self, sources: Sources, admitted: Admitted, authenticator: Authenticator, period: float = PERIOD
     ) -> None:
-        """Prepare to look; `read_blocks` comes first."""
+        """Create it in the event loop."""
         self._sources = sources
         self._admitted = admitted
-        self._entrance = entrance
+        self._authenticator = authenticator
         self._period = period
         self._known: dict[Group, int] = {}
         self._is_unavailable = False
@@ -99,7 +99,7 @@ class Watching:
         self._loop = asyncio.get_running_loop()
 
     async def start(self) -> None:
-        """Read who is blocked, before anybody comes; then look each second.
+        """Load the block list, then start polling.
 
         Raises:
             DatabaseUnavailableError: The database does not answer.
@@ -108,7 +108,7 @@ class Watching:
         self._timer = self._loop.call_later(self._period, self._look_soon)
 
     async def stop(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         self._is_stopped = True
         if self._timer is not None:
             self._timer.cancel()
@@ -116,7 +116,7 @@ class Watching:
             await asyncio.gather(self._look, return_exceptions=True)
 
     async def look(self) -> None:
-        """Look once."""
+        """Poll once."""
         known = dict(self._known)
         if self._admitted.needs_recheck:
             self._admitted.needs_recheck = False
@@ -128,7 +128,7 @@ class Watching:
             found = await asyncio.to_thread(self._ask, known, ids, present)
         except IdentityError as error:
             if not self._is_unavailable:
-                log.warning("changes of rules and blocks have to wait: %s", error)
+                log.warning("Cannot poll the identity database; retrying: %s", error)
             self._is_unavailable = True
             self._admitted.needs_recheck |= len(known) != len(self._known)
             return
@@ -141,7 +141,7 @@ class Watching:
 
     def _looked(self, look: asyncio.Task[None]) -> None:
         if not look.cancelled() and (error := look.exception()) is not None:
-            log.error("a look for changed rules broke", exc_info=error)
+            log.error("Polling the identity database failed", exc_info=error)
             self._admitted.needs_recheck = True
         if not self._is_stopped:
             self._timer = self._loop.call_later(self._period, self._look_soon)
@@ -149,7 +149,7 @@ class Watching:
     def _ask(
         self, known: Mapping[Group, int], ids: Iterable[int], present: Sequence[tuple[Connection, Identity]]
     ) -> _Found:
-        # In a thread. Revisions first: what is read after them is never older than they say.
+        # Runs in a thread. Revisions come first, so that the data is at least as new as they are.
         revisions = self._sources.revisions.revisions()
         credentials = blocked = None
         ended: set[Connection] = set()
@@ -157,7 +157,7 @@ class Watching:
             credentials = self._sources.credentials.by_ids(ids)
         if revisions[Group.BLOCKED] != known.get(Group.BLOCKED):
             blocked = BlockList(self._sources.blocks.list())
-            ended = {connection for connection, who in present if _keeps_out(blocked, who)}
+            ended = {connection for connection, who in present if _is_blocked(blocked, who)}
         chains, rebuilt = self._sources.chains, None
         if chains is not None and revisions[Group.AUTHENTICATION] != known.get(Group.AUTHENTICATION):
             rebuilt = chains.rebuild()
@@ -165,17 +165,17 @@ class Watching:
 
     def _take(self, found: _Found, asked: set[int], seen: set[Connection]) -> None:
         if self._known != found.revisions:
-            self._entrance.revision += 1
+            self._authenticator.revision += 1
         self._known = dict(found.revisions)
         if found.rebuilt is not None and self._sources.chains is not None:
             self._sources.chains.taken(found.rebuilt)
             if found.rebuilt.chain is not None:
-                self._entrance.replace(found.rebuilt.chain)
+                self._authenticator.replace(found.rebuilt.chain)
         if found.blocked is not None:
-            self._entrance.blocked = found.blocked
+            self._authenticator.blocked = found.blocked
             for connection, identity in self._admitted:
                 if connection in found.ended or (
-                    connection not in seen and _keeps_out(found.blocked, identity)  # let in meanwhile
+                    connection not in seen and _is_blocked(found.blocked, identity)  # accepted meanwhile
                 ):
                     self._admitted.end(connection, ReasonCode.ADMINISTRATIVE_ACTION)
         if found.credentials is not None:
@@ -188,7 +188,7 @@ class Watching:
         id = identity.credentials_id
         if id is None:
             return
-        if id not in asked:  # let in meanwhile
+        if id not in asked:  # accepted meanwhile
             self._admitted.needs_recheck = True
         elif id not in found:
             self._admitted.end(connection, ReasonCode.NOT_AUTHORIZED)
@@ -196,6 +196,6 @@ class Watching:
             self._admitted.change(connection, replace(identity, rules=found[id].rules))
 
 
-def _keeps_out(blocked: BlockList, who: Identity) -> bool:
+def _is_blocked(blocked: BlockList, who: Identity) -> bool:
     now_ms = epoch_ms()
     return blocked.find(who.client_id, who.username, who.address, now_ms) is not None

@@ -48,33 +48,31 @@ log = logging.getLogger(__name__)
 _DRAIN_TIMEOUT = 30.0  # seconds that a closed connection's backlog waits for Kafka; as long as a CONNECT does
 _STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 publishes are dropped
 _DECODED_AT_ONCE = 16 << 10  # bytes of filters before other clients run; `flush` schedules the rest (I10)
-_HEARD_WHILE_SLOW = 65_536
-"""Bytes that a client may send while its socket takes no more: what it asks, whose answers have to wait."""
-_FAREWELL = (
-    5.0  # seconds for a client to take what waits for it when its connection is closed, and to close it too
-)
+_READ_WHILE_SLOW = 65_536
+"""Bytes that a client may send while its write buffer is full, because the responses accumulate."""
+_FAREWELL = 5.0  # seconds for a client to read the last output and close its side
 
 
 class Handler(Protocol):
     """What a connection needs of its gateway."""
 
     def about_to_read(self) -> None:
-        """Bytes of a client are about to be looked at."""
+        """Called before received bytes are parsed."""
 
     def opened(self) -> None:
         """A client opened a TCP connection."""
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
-        """It wants in: accept or refuse."""
+        """Accept or reject a CONNECT."""
 
     def accepted(self, connection: Connection) -> None:
-        """It was let in, and nothing is read yet that it sent behind its CONNECT."""
+        """The client was accepted; no later packet has been handled yet."""
 
     def auth_received(self, connection: Connection, event: AuthReceived) -> None:
-        """It goes on with enhanced authentication, or begins it anew."""
+        """Handle an AUTH."""
 
     def publish_received(self, connection: Connection, packet: Publish) -> None:
-        """It published: confirm when Kafka has it."""
+        """Handle a PUBLISH, and confirm it once it is durable."""
 
     def publish_dropped(self) -> None:
         """A QoS 0 publish was dropped because Kafka is stalled."""
@@ -83,33 +81,33 @@ class Handler(Protocol):
         """Whether there is memory to keep its backlog, now that its input has ended."""
 
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
-        """It subscribes: confirm when Kafka has it."""
+        """Handle a SUBSCRIBE, and confirm it once it is durable."""
 
     def unsubscribe_received(self, connection: Connection, event: UnsubscribeReceived) -> None:
-        """It unsubscribes: confirm when Kafka has it."""
+        """Handle an UNSUBSCRIBE, and confirm it once it is durable."""
 
     def delivery_completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """A QoS 1 or 2 delivery to it is over."""
+        """A QoS 1 or 2 delivery of a persistent session is complete."""
 
     def delivery_received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """It has a QoS 2 message of a kept session: note it, then release."""
+        """Record a persistent session's PUBREC, then release."""
 
     def release_received(self, connection: Connection, event: ReleaseReceived) -> None:
-        """It frees a packet id of a kept session: note it, then confirm."""
+        """Record a persistent session's PUBREL, then confirm."""
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
-        """It is over, for whatever reason; the last call."""
+        """The connection has ended; this is the last call."""
 
 
 class Outbox:
-    """Connections with bytes to send; each is flushed once, at the end of the event loop's present turn."""
+    """Flushes each connection with output once per loop iteration."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._dirty: list[Connection] = []
 
     def add(self, connection: Connection) -> None:
-        """Have a connection flushed; it takes care to add itself only once."""
+        """Schedule a flush. A connection adds itself only once."""
         if not self._dirty:
             self._loop.call_soon(self._flush)
         self._dirty.append(connection)
@@ -129,12 +127,12 @@ class Connection(asyncio.Protocol):
         "_handler",
         "_has_eof",
         "_has_left",
-        "_heard_while_slow",
         "_is_full",
         "_is_held_back",
         "_lingers",
         "_loop",
         "_outbox",
+        "_read_while_slow",
         "_stall_timer",
         "_timer",
         "_tracing",
@@ -184,9 +182,9 @@ class Connection(asyncio.Protocol):
         self.unconfirmed: deque[Any] = deque()
         """Its QoS 1 and 2 publishes that wait for their acknowledgement, in order."""
         self.is_paused = False
-        """Whether reading from its socket is held back."""
+        """Whether reading is paused."""
         self.is_slow = False
-        """Whether its socket takes no more for now, and `max_unsent_bytes` wait for it."""
+        """Whether its write buffer exceeds `max_unsent_bytes`."""
         self.max_unsent_bytes = max_unsent_bytes
         self.will: Publish | None = None
         self.user_name: str | None = None
@@ -194,39 +192,38 @@ class Connection(asyncio.Protocol):
         self.keep_alive = 0
         """The same, in seconds."""
         self.client_type: str | None = None
-        """DEVICE or APPLICATION, as it has proven; None where nobody asked for proof."""
+        """DEVICE or APPLICATION, from its credentials; None without authentication."""
         self.permissions: Permissions | None = None
         """What it may publish and subscribe to; None: everything."""
         self.incoming: tuple[RateLimit, ...] = ()
-        """What its publishes are held to."""
+        """The limits on its publishes."""
         self.outflow: DeliveryLimit | None = None
-        """What its deliveries are held to; None: nothing."""
+        """The limit on its deliveries, if any."""
         self.authentication_data: bytes | None = None
-        """For its CONNACK, once it has proven by enhanced authentication who it is."""
+        """The server's last enhanced authentication data, for the CONNACK."""
         self.handle: SessionHandle | None = None
-        """Its place among the cluster's sessions, from its CONNECT on."""
+        """Set once it requests a session."""
         self.is_kept = False
-        """Whether its session outlives it, so that messages of QoS 1 and 2 come to it by the persisted log."""
+        """Whether its session is persistent, so that QoS 1 and 2 messages arrive through a log."""
         self.is_given_up = False
-        """Whether its session may be elsewhere: what it sent at QoS 1 and 2 and Kafka has not, must not get there, nor
-        its will."""
+        """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes and its will are then withdrawn."""
         self.is_will_left = False
-        """Whether its will is wanted, and left to its session's owner."""
+        """Whether the session owner must publish its will."""
         self.settled: Callable[[], None] | None = None
         """Called when none of its publishes waits for Kafka any more."""
         self.wants_more: Callable[[], None] | None = None
-        """Called when the window or the socket may take more again; there while something waits for that."""
+        """Called when the in-flight window or the write buffer may have room again."""
         self.origin: tuple[str, int] | None = None
         """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
         self.left: Callable[[Connection], None] | None = None
-        """Called when its socket is gone, for who counts sockets."""
+        """Called when the socket has closed, for the connection limit."""
         self._handler = handler
         self._outbox = outbox
         self._tracing = tracing
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._dirty = False
-        self._heard_while_slow = 0
+        self._read_while_slow = 0
         self._is_held_back = False
         self._has_left = False
         self._lingers = False
@@ -246,15 +243,15 @@ class Connection(asyncio.Protocol):
         self._watch_deadline()
 
     def data_received(self, data: bytes) -> None:
-        """Bytes came."""
+        """Parse and handle received bytes."""
         if self._lingers:
             return
         self._handler.about_to_read()
         self.core.receive_data(data, self._loop.time())
         self._advance()
         if self.is_slow:
-            self._heard_while_slow += len(data)
-            if self._heard_while_slow > _HEARD_WHILE_SLOW:  # it asks on and on, and takes no answers (I10)
+            self._read_while_slow += len(data)
+            if self._read_while_slow > _READ_WHILE_SLOW:  # it keeps sending but reads no responses (I10)
                 self._is_held_back = True
                 self._read_as_allowed()
 
@@ -278,10 +275,10 @@ class Connection(asyncio.Protocol):
     def pause_writing(self) -> None:
         """More than `max_unsent_bytes` wait for the socket."""
         self.is_slow = True
-        self._heard_while_slow = 0
+        self._read_while_slow = 0
 
     def resume_writing(self) -> None:
-        """The socket takes again."""
+        """The write buffer has drained."""
         self.is_slow = False
         if self._is_held_back:
             self._is_held_back = False
@@ -326,15 +323,15 @@ class Connection(asyncio.Protocol):
     # the gateway's side
 
     def changed(self) -> None:
-        """The core was given a command: send what came of it, at the end of this turn of the loop."""
+        """Schedule a flush of the core's output."""
         if not self._dirty:
             self._dirty = True
             self._outbox.add(self)
 
     def react(self) -> None:
-        """The core was given something that may have made events: pass them on, and send what came of it."""
+        """Handle the core's events and schedule a flush."""
         core, handler = self.core, self._handler
-        while events := core.events_received():  # what handles an event may make further ones
+        while events := core.events_received():  # a handler may cause more events
             for event in events:
                 if type(event) is PublishReceived:
                     handler.publish_received(self, event.packet)
@@ -411,13 +408,13 @@ class Connection(asyncio.Protocol):
         if frames := core.data_to_send():
             transport.write(frames[0] if len(frames) == 1 else b"".join(frames))
         if core.close_wanted and not self._lingers and not transport.is_closing():
-            self._close(transport)  # once: asyncio's TLS does not stand a second time
+            self._close(transport)  # once: asyncio's TLS transport fails on a second close
 
     def _close(self, transport: asyncio.Transport) -> None:
-        """Close the socket, after what is buffered has gone out, in such a way that the client can read all of it.
+        """Close the socket so that the client can read all output.
 
-        TCP resets a connection that is closed with something unread, and the client may lose a DISCONNECT by that. So
-        it is told that no more comes, and until it closes what it still sends is thrown away.
+        Closing with unread input resets the connection, which can lose a DISCONNECT. So half-close, and discard input
+        until the client closes.
         """
         if self._has_left or self._is_held_back or not transport.can_write_eof():
             transport.close()
@@ -446,18 +443,18 @@ class Connection(asyncio.Protocol):
         self._advance()
 
     def accepted(self) -> None:
-        """The core has let the client in: what it sent meanwhile is read, and its keep alive runs."""
+        """After the core has accepted the client, handle pipelined packets and start the keep alive."""
         self._handler.accepted(self)
         self._advance()
         self._watch_deadline()
 
     def refuse(self, reason: ReasonCode) -> None:
-        """Turn away a client that waits to be let in."""
+        """Reject a pending CONNECT."""
         self.core.refuse(reason)
         self.react()
 
     def disconnect_soon(self, reason: ReasonCode) -> None:
-        """The same, but not before this turn of the loop is over; for callers who are going through connections."""
+        """Disconnect in the next loop iteration; for callers that iterate over connections."""
         self._loop.call_soon(self.disconnect, reason)
 
     def pause_reading(self) -> None:
@@ -467,7 +464,7 @@ class Connection(asyncio.Protocol):
             self._read_as_allowed()
 
     def resume_reading(self) -> None:
-        """Read again."""
+        """Resume reading."""
         if self.is_paused and self._transport and not self._transport.is_closing():
             self.is_paused = False
             self._read_as_allowed()
@@ -499,13 +496,13 @@ class Connection(asyncio.Protocol):
 
     @property
     def host(self) -> str:
-        """The host that the client comes from; empty when that is not to be had."""
+        """The client's host; empty if unknown."""
         name = self._address
         return str(name[0]) if isinstance(name, tuple) else ""
 
     @property
     def certificates(self) -> tuple[bytes, ...]:
-        """The certificates that it has shown, verified, in DER, its own first; none without TLS, or when it is gone."""
+        """The verified client certificate chain in DER, leaf first; empty without TLS or after closing."""
         return peer_chain(self._transport.get_extra_info("ssl_object")) if self._transport else ()
 
     @property
@@ -515,7 +512,7 @@ class Connection(asyncio.Protocol):
         return self._transport.get_extra_info("peername")
 
     def _watch_deadline(self) -> None:
-        """Have a timer that fires at the core's deadline or before; data that comes in only moves the deadline."""
+        """Keep a timer at or before the core's deadline, so that incoming data need not reset it."""
         deadline = self.core.deadline()
         if deadline is None or self._transport is None:
             return
@@ -523,15 +520,15 @@ class Connection(asyncio.Protocol):
             if self._timer.when() <= deadline:
                 return
             self._timer.cancel()
-        self._timer = self._loop.call_at(deadline, self._look_at_deadline)
+        self._timer = self._loop.call_at(deadline, self._check_deadline)
 
-    def _look_at_deadline(self) -> None:
+    def _check_deadline(self) -> None:
         self._timer = None
         now, deadline = self._loop.time(), self.core.deadline()
         if deadline is None or now < deadline or self._transport is None:
             self._watch_deadline()
         elif self.is_paused or self._is_full or self._is_held_back:  # a PINGREQ may be unread
-            self._timer = self._loop.call_at(now + 1.0, self._look_at_deadline)
+            self._timer = self._loop.call_at(now + 1.0, self._check_deadline)
         else:
             self.core.handle_timeout(now)
             self._advance()

@@ -1,4 +1,4 @@
-"""The certificates that a client has shown, for those who decide who it is."""
+"""Reads a client's certificate chain for authentication."""
 
 from __future__ import annotations
 
@@ -7,13 +7,9 @@ from typing import Any, cast
 
 
 def peer_chain(connection: ssl.SSLObject | ssl.SSLSocket | None) -> tuple[bytes, ...]:
-    """Read the verified certificates of a TLS connection's peer.
+    """The peer's verified chain in DER, leaf first; unverified extra certificates are omitted.
 
-    What else the peer may have sent along proves nothing, and is not among them.
-
-    Returns:
-        In DER, the peer's own first, its authority's last. Only the peer's own for a session of TLS 1.2 that was
-        resumed. None at all where none was shown, or asked for, and without TLS.
+    A resumed TLS 1.2 session yields only the leaf. The chain is empty without TLS or a client certificate.
     """
     own = connection.getpeercert(binary_form=True) if connection else None
     if connection is None or own is None:

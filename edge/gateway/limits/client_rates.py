@@ -1,4 +1,4 @@
-"""The rates of this gateway's clients: each connection gets those of its client id when it is let in."""
+"""Attaches rate limits to accepted connections."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 
 class ClientRates:
-    """Hands them out, and takes them back."""
+    """Limits belong to a client id, so reconnecting does not reset them."""
 
     def __init__(self, settings: LimitSettings, wake: Callable[[Connection], None]) -> None:
-        """Args: `wake` has whoever feeds a connection go on."""
+        """Args: `wake` resumes a connection's deliveries."""
         self._wake = wake
         self._incoming = _keyed(settings.incoming_rate)
         self._outgoing = _keyed(settings.outgoing_rate)
@@ -30,7 +30,7 @@ class ClientRates:
         self._loop = asyncio.get_running_loop()
 
     def accepted(self, connection: Connection) -> None:
-        """A client was let in, and nothing that it sent behind its CONNECT is read yet."""
+        """Attach the limits, before any packet after the CONNECT is handled."""
         now = self._loop.time()
         total = self._total
         client_id = connection.client_id
@@ -40,15 +40,15 @@ class ClientRates:
         rates: tuple[Rate, ...] = ()
         if self._outgoing is not None:
             rates = (self._outgoing.of(client_id, now),)
-        owed = rates
+        reliable = rates
         if self._stored is not None and _is_persistent_device(connection):
-            owed = (*rates, self._stored.of(client_id, now))
-        if owed or total is not None:
-            connection.outflow = Outflow(connection, rates, owed, total, self._wake)
+            reliable = (*rates, self._stored.of(client_id, now))
+        if reliable or total is not None:
+            connection.outflow = Outflow(connection, rates, reliable, total, self._wake)
             connection.core.pace(connection.outflow)
 
     def ended(self, connection: Connection) -> None:
-        """A connection is over; its client may be back soon."""
+        """Keep a closed connection's limits for a reconnect."""
         if connection.outflow is not None:
             connection.outflow.close()
         now = self._loop.time()
@@ -66,6 +66,6 @@ def _is_persistent_device(connection: Connection) -> bool:
 
 
 def open_rates(settings: LimitSettings, wake: Callable[[Connection], None]) -> ClientRates | None:
-    """The rates, or None where none is limited."""
+    """None if no message rate is limited."""
     windows = (settings.incoming_rate, settings.outgoing_rate, settings.stored_rate, settings.total_rate)
     return ClientRates(settings, wake) if any(windows) else None

@@ -1,4 +1,4 @@
-"""How many connections may be opened in a time, on this gateway and from one address. Pure: who asks tells the time."""
+"""Limits the rate of new connections, for the node and for each address. Pure."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.rate import Rate, Window
 
-_NETWORK = 64  # bits of an IPv6 address that are one subscriber's; the others a host chooses as it likes
+_NETWORK = 64  # bits of an IPv6 address that identify a subscriber; a host can choose the rest
 
 
 class ConnectionRates:
-    """Of all listeners of a gateway together."""
+    """Shared by all listeners of a node."""
 
     def __init__(self, all_together: Sequence[Window], of_address: Sequence[Window]) -> None:
-        """Args: what is empty is not limited."""
+        """Args: no windows means no limit."""
         self._all = Rate(all_together)
         self._of_address = KeyedRates(of_address) if of_address else None
 
@@ -24,11 +24,11 @@ class ConnectionRates:
         return self._all.wait(now)
 
     def accepted(self, now: float) -> None:
-        """One more was."""
+        """Count a connection."""
         self._all.spend(now)
 
     def may_come(self, host: str, now: float) -> bool:
-        """Whether one more may come from an address; it counts if it may."""
+        """Count a connection from an address, unless that exceeds its limit."""
         if self._of_address is None:
             return True
         rate = self._of_address.of(origin_of(host), now)
@@ -39,7 +39,7 @@ class ConnectionRates:
 
 
 def origin_of(host: str) -> str:
-    """Whose an address is: itself, or the network of an IPv6 address; what is no address stands for itself."""
+    """The key that a host is limited by: its address, or its network for IPv6."""
     try:
         address = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:

@@ -1,4 +1,4 @@
-"""Rates by client id or address: who comes back soon finds what it has left, who stays away is forgotten. Pure."""
+"""Rate limits by client id or address, which are dropped when idle. Pure."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ from edge.gateway.limits.rate import Rate, Window
 
 
 class KeyedRates:
-    """Key → rate; memory is that of the keys that are in use, or were within two times of the longest window.
-
-    A rate that nobody has used for its longest window has all its tokens again, so a new one does as well.
-    """
+    """Keeps an unused rate for one to two of its longest windows; by then it is as full as a new one."""
 
     def __init__(self, windows: Sequence[Window]) -> None:
         self._windows = windows
@@ -26,7 +23,7 @@ class KeyedRates:
         return len(self._rates)
 
     def of(self, key: str, now: float) -> Rate:
-        """The rate of a key; it stays the key's for as long as somebody holds it, and a while beyond."""
+        """A key's rate. It is kept at least while the caller references it."""
         rate = self._rates.get(key)
         if rate is None:
             rate = self._rates[key] = Rate(self._windows)
@@ -34,14 +31,14 @@ class KeyedRates:
         return rate
 
     def keep(self, key: str, now: float) -> None:
-        """Whoever holds a key's rate will hold it no more, but the key may come back."""
+        """Keep a key's rate for another period; call it before dropping the last reference."""
         rate = self._rates.get(key)
         if rate is not None:
             self._hold(rate, now)
 
     def _hold(self, rate: Rate, now: float) -> None:
         if now >= self._turn_at:
-            # Where a whole period passed without a turn, what is recent has not been used for that long either.
+            # After a whole period without a rotation, the recent rates are idle too.
             self._older = self._recent if now < self._turn_at + self._period else set()
             self._recent = set()
             self._turn_at = now + self._period

@@ -11,12 +11,12 @@ from edge.mqtt.protocol import ProtocolVersion
 
 @dataclass(frozen=True)
 class Longest:
-    """Seconds at most; `NEVER` for any time."""
+    """Maximum session expiries in seconds; `NEVER` for no limit."""
 
     named: int = NEVER
-    """Where MQTT 5 clients name a time."""
+    """For MQTT 5, whose clients request one."""
     unnamed: int = NEVER
-    """Where MQTT 3.x clients can name none."""
+    """For MQTT 3.x."""
 
     def of_connect(self, packet: Connect) -> int:
         """How long the session that a CONNECT asks for may outlive its connection."""

@@ -1,7 +1,6 @@
-"""What goes to one client, held to its rate: at QoS 0 what is over it is dropped, at QoS 1 and 2 it waits.
+"""Limits the delivery rate of one client. Excess QoS 0 messages are dropped; QoS 1 and 2 messages wait.
 
-What waits stays where it waits for the client's window, too: behind it in the MQTT core, in the log of a session, in an
-application's Kafka topic, among retained messages. So it keeps its order and its bounds, and nothing new is queued.
+They wait in the same queues as for the in-flight window, so order and memory bounds are unchanged.
 """
 
 from __future__ import annotations
@@ -17,58 +16,62 @@ if TYPE_CHECKING:
 
 
 class Outflow:
-    """Of one connection; the gate of its core (`edge.mqtt.inflight.Gate`)."""
+    """Implements `DeliveryLimit` and `edge.mqtt.inflight.Gate`."""
 
-    __slots__ = ("_all", "_connection", "_loop", "_owed", "_timer", "_total", "_wake")
+    __slots__ = ("_all", "_connection", "_loop", "_reliable", "_timer", "_total", "_wake")
 
     def __init__(
-        self, connection: Connection, rates: Sequence[Rate], owed: Sequence[Rate], total: Rate | None,
+        self,
+        connection: Connection,
+        rates: Sequence[Rate],
+        reliable: Sequence[Rate],
+        total: Rate | None,
         wake: Callable[[Connection], None],
-    ) -> None:  # fmt: skip
-        """Prepare to hold back.
+    ) -> None:
+        """Create the limit.
 
         Args:
-            connection: Whose.
-            rates: What all its deliveries are held to.
-            owed: What those at QoS 1 and 2 are held to.
-            total: What counts all clients' messages. Those at QoS 1 and 2 do not wait for it: publishers do.
-            wake: Has whoever feeds the connection go on.
+            connection: The receiver.
+            rates: Apply to QoS 0.
+            reliable: Apply to QoS 1 and 2.
+            total: The node's limit. QoS 1 and 2 deliveries count towards it but do not wait for it.
+            wake: Resumes the connection's deliveries.
         """
         self._connection = connection
         self._all = (*rates, total) if total is not None else tuple(rates)
-        self._owed = tuple(owed)
+        self._reliable = tuple(reliable)
         self._total = total
         self._wake = wake
         self._timer: asyncio.TimerHandle | None = None
         self._loop = asyncio.get_running_loop()
 
     def take(self) -> bool:
-        """Whether one more may go that is dropped otherwise; it counts as gone."""
+        """Count a message that cannot wait; False if it must be dropped."""
         return take(self._all, self._loop.time())
 
     @property
     def is_open(self) -> bool:
-        """Whether one more may go that waits otherwise; if not, the connection goes on by itself when it may."""
+        """Whether a message that can wait may be sent now. If not, a timer resumes the deliveries."""
         now = self._loop.time()
-        wait = max((rate.wait(now) for rate in self._owed), default=0.0)
+        wait = max((rate.wait(now) for rate in self._reliable), default=0.0)
         if wait and self._timer is None:
-            self._timer = self._loop.call_later(wait, self._go_on)
+            self._timer = self._loop.call_later(wait, self._resume)
         return not wait
 
     def passed(self) -> None:
-        """One more has gone that may wait."""
+        """Count such a message."""
         now = self._loop.time()
-        for rate in self._owed:
+        for rate in self._reliable:
             rate.spend(now)
         if self._total is not None:
             self._total.spend(now)
 
     def close(self) -> None:
-        """The connection is over."""
+        """Cancel the timer."""
         if self._timer is not None:
             self._timer.cancel()
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         self._timer = None
         connection = self._connection
         connection.core.continue_deliveries()

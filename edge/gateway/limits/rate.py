@@ -1,7 +1,6 @@
-"""Rates of the form `count:seconds,count:seconds`, as token buckets. Pure: who asks tells the time.
+"""Token buckets for rates of the form `count:seconds,count:seconds`. Pure.
 
-Of each window only one number is kept, when its tokens will all be there again (the generic cell rate algorithm), so a
-client costs the same whether it may send ten messages or a million.
+Each window stores only the time at which its bucket is full again (the generic cell rate algorithm).
 """
 
 from __future__ import annotations
@@ -13,19 +12,19 @@ from dataclasses import dataclass
 from edge.gateway.connections.rate_limits import RateLimit
 
 _FORM = re.compile(r"(\d{1,9}):(\d{1,9})", re.ASCII)
-_GRAIN = 1e-6  # seconds; sums of floats are finer by far, and no clock here tells less
+_GRAIN = 1e-6  # seconds of tolerance for rounding errors
 
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """So many at once, and as many in so many seconds from then on."""
+    """A bucket of `count` tokens that refills in `seconds`."""
 
     count: int
     seconds: int
 
     @property
     def step(self) -> float:
-        """Seconds in which one token comes back."""
+        """Seconds to refill one token."""
         return self.seconds / self.count
 
 
@@ -45,42 +44,38 @@ def parse_windows(text: str) -> tuple[Window, ...]:
 
 
 class Rate:
-    """What one client, or all of them, may still do; all windows must allow it.
+    """All windows apply. In `t` seconds, each allows at most `count + count * t / seconds`."""
 
-    In any time `t` that is `count + count * t / seconds` of each window at most.
-    """
-
-    __slots__ = ("__weakref__", "_steps", "_whole_at")
+    __slots__ = ("__weakref__", "_full_at", "_steps")
 
     def __init__(self, windows: Iterable[Window]) -> None:
-        """Begin with all tokens there."""
-        # A token is there while the window is whole again within all seconds but those of one token.
+        """The buckets start full."""
+        # A token is available while the refill takes no longer than that of all other tokens.
         self._steps = tuple((window.step, window.seconds - window.step + _GRAIN) for window in windows)
-        self._whole_at = [float("-inf")] * len(self._steps)
+        self._full_at = [float("-inf")] * len(self._steps)
 
     def allows(self, now: float) -> bool:
-        """Whether one more may go."""
-        for at, (_, slack) in zip(self._whole_at, self._steps, strict=True):  # noqa: SIM110 - a third of all()'s time
+        """Whether a token is available."""
+        for at, (_, slack) in zip(self._full_at, self._steps, strict=True):  # noqa: SIM110 - a third of all()'s time
             if at - now > slack:
                 return False
         return True
 
     def spend(self, now: float) -> None:
-        """One more has gone, whether it was allowed or not; what was not allowed has to be waited for."""
-        self._whole_at = [
-            (at if at > now else now) + step
-            for at, (step, _) in zip(self._whole_at, self._steps, strict=True)
+        """Use a token, borrowing it if necessary."""
+        self._full_at = [
+            (at if at > now else now) + step for at, (step, _) in zip(self._full_at, self._steps, strict=True)
         ]
 
     def wait(self, now: float) -> float:
-        """Seconds until one more may go; 0 if it may now."""
+        """Seconds until a token is available."""
         if self.allows(now):
             return 0.0
-        return max(at - now - slack for at, (_, slack) in zip(self._whole_at, self._steps, strict=True))
+        return max(at - now - slack for at, (_, slack) in zip(self._full_at, self._steps, strict=True))
 
 
 def take(rates: Iterable[RateLimit], now: float) -> bool:
-    """Spend one of each of these rates, if all of them allow it; else of none."""
+    """Use a token of each rate if all have one."""
     for rate in rates:
         if not rate.allows(now):
             return False

@@ -1,1 +1,1 @@
-"""Where clients come in: over TCP, and over WebSocket."""
+"""The TCP, TLS and WebSocket listeners."""

@@ -1,7 +1,6 @@
-"""A listener's certificate, key and authorities: read from PEM files, and read again when they change.
+"""Loads a listener's PEM files, and reloads them for new connections when they change.
 
-Whoever connects is served with what was read last; connections that are there go on as they are. Files that can't be
-used do not replace those that could: a rollout that writes the certificate before the key is no outage.
+Invalid files never replace valid ones, so writing the certificate before its key causes no outage.
 """
 
 from __future__ import annotations
@@ -25,17 +24,17 @@ class CertificateFiles:
     """Where a listener's certificates are."""
 
     certificate: Path
-    """Its own, and those between it and its authority."""
+    """The certificate and its intermediates."""
     key: Path | None = None
-    """The private key; in the certificate's file where there is none."""
+    """The private key; None if it is in the certificate's file."""
     key_password: SecretStr | None = None
     client_auth: ClientAuth = ClientAuth.OFF
     client_authorities: Path | None = None
-    """Whose certificates are taken from clients."""
+    """The authorities of client certificates."""
 
     @property
     def paths(self) -> list[Path]:
-        """All files there are."""
+        """All configured files."""
         found = [self.certificate, self.key]
         if self.client_auth is not ClientAuth.OFF:
             found.append(self.client_authorities)
@@ -43,40 +42,32 @@ class CertificateFiles:
 
 
 class Certificates:
-    """What the files hold.
-
-    Args:
-        listener: Whose they are, for messages.
-        files: Where they are.
-
-    Raises:
-        CertificateFilesError: They can't be used.
-    """
+    """The TLS context of the named listener. The constructor raises `CertificateFilesError`."""
 
     def __init__(self, listener: str, files: CertificateFiles) -> None:
         self._listener = listener
         self._files = files
         self._seen = self._look()
         self.context = _read(listener, files)
-        """For connections that begin now."""
+        """For new connections."""
 
     def reload(self) -> bool:
-        """Read the files again; the log says what came of it, and the return value whether they are in use."""
+        """Reload the files, log the outcome, and return whether they are in use."""
         self._seen = self._look()
         try:
             self.context = _read(self._listener, self._files)
         except CertificateFilesError as error:
-            log.warning("kept the certificate that was there: %s", error)
+            log.warning("Keeping the previous certificate: %s", error)
             return False
         log.info("the %s listener has a new certificate", self._listener)
         return True
 
     def reload_if_changed(self) -> bool:
-        """Read the files again if they are not those that were read, or tried, last."""
+        """Reload the files if they have changed since the last attempt."""
         return self._look() != self._seen and self.reload()
 
     def _look(self) -> list[tuple[int, ...] | None]:
-        """What tells one state of the files from another."""
+        """A fingerprint of the files' state."""
         return [_state(path) for path in self._files.paths]
 
 
@@ -108,7 +99,7 @@ def _read(listener: str, files: CertificateFiles) -> ssl.SSLContext:
 
 
 def _demand_certificates(listener: str, context: ssl.SSLContext, files: CertificateFiles) -> None:
-    """Have clients show a certificate."""
+    """Request client certificates."""
     authorities = files.client_authorities
     if authorities is None:
         raise CertificateFilesError(
@@ -122,13 +113,13 @@ def _demand_certificates(listener: str, context: ssl.SSLContext, files: Certific
     )
     is_optional = files.client_auth is ClientAuth.OPTIONAL
     context.verify_mode = ssl.CERT_OPTIONAL if is_optional else ssl.CERT_REQUIRED
-    # A session that is resumed brings its client's certificate without those above it.
+    # A resumed session has the client's certificate without its chain.
     context.num_tickets = 0
     context.options |= ssl.OP_NO_TICKET
 
 
 def _check(listener: str, what: str, path: Path, mark: bytes) -> None:
-    """Tell at once which file is wrong; OpenSSL does not."""
+    """Report which file is invalid; OpenSSL does not."""
     start = f"The {listener} listener's {what} {path}"
     try:
         content = path.read_bytes()

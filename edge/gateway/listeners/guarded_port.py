@@ -1,11 +1,8 @@
-"""A port that not everybody gets through: what a client passes before its shell hears of it.
+"""A port with checks before MQTT: connection limit, PROXY header, address rate and TLS handshake, in this order.
 
-In this order: there is room for it, a proxy has told where it comes from, its address has not opened too many, and the
-TLS handshake is done. Who fails is gone with socket and task, and nobody waits for it: each client passes in a task of
-its own, within a time of its own. Of those that are too many for the gateway, the next are accepted when it is time.
+Each client is checked in its own task, with a timeout. The node's connection rate delays further accepts.
 
-The sockets are accepted here, not by the event loop's server: a loop's server would read on behind a PROXY header, and
-tells nobody of handshakes that fail.
+It accepts sockets itself, because asyncio's server would read past a PROXY header and hides failed handshakes.
 """
 
 from __future__ import annotations
@@ -26,43 +23,37 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_FAREWELL = 5.0  # seconds for a client to end its side of TLS when ours has ended
-_ACCEPTED_AT_ONCE = 100  # then others have their turn of the loop
+_FAREWELL = 5.0  # seconds for a client to complete the TLS shutdown
+_ACCEPTED_AT_ONCE = 100  # per loop iteration
 _NOT_HERE = (
     errno.EAFNOSUPPORT,
     errno.EADDRNOTAVAIL,
-)  # an IPv6 address that a host's name has, and the machine has not
-_SHORTEST = 0.01  # seconds for which nobody is accepted, so that it is not done for each alone
+)  # the host name has an IPv6 address that this machine lacks
+_SHORTEST = 0.01  # seconds; the minimum, so that accepts are batched
 _BREATH = 1.0  # seconds until the next try when the process has no descriptor left
 
 
 @dataclass(frozen=True)
 class Guards:
-    """What a listener's clients have to pass."""
+    """A listener's checks."""
 
     handshake_timeout: float
-    """Seconds for all of it."""
+    """Seconds for all checks."""
     certificates: Certificates | None = None
-    """The listener's, where it speaks TLS."""
+    """None without TLS."""
     is_proxied: bool = False
     """Whether a PROXY header comes first."""
     max_connections: int = 0
-    """How many may be there at a time, those at the guards included; 0 for any number."""
+    """Includes connections that are being checked; 0 for no limit."""
     rates: ConnectionRates | None = None
-    """How many may come in a time, at all listeners together; None: any number."""
+    """Shared by all listeners; None for no limit."""
 
     def __bool__(self) -> bool:
         return bool(self.certificates or self.is_proxied or self.max_connections or self.rates)
 
 
 class GuardedPort:
-    """Accepts clients, and lets them through to shells.
-
-    Args:
-        guards: What they have to pass.
-        shell: Makes one: the connection, and what its transport is to talk to.
-        counters: The gateway's.
-    """
+    """Accepts and checks sockets. `shell` creates a connection and the protocol for its transport."""
 
     def __init__(
         self, guards: Guards, shell: Callable[[], tuple[Connection, asyncio.Protocol]], counters: Counters
@@ -78,18 +69,11 @@ class GuardedPort:
 
     @property
     def connections(self) -> int:
-        """How many there are, those at the guards included."""
+        """The open sockets, including those being checked."""
         return len(self._there)
 
     async def open(self, host: str, port: int, backlog: int) -> tuple[str, int]:
-        """Accept clients.
-
-        Returns:
-            Where: host and port, of the first address that the host has.
-
-        Raises:
-            OSError: An address can't be listened on.
-        """
+        """Listen, and return the first bound address. Raises `OSError`."""
         flags, lacking = socket.AI_PASSIVE, OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
         found = await self._loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
         for family, address in dict.fromkeys((info[0], info[4]) for info in found):
@@ -110,7 +94,7 @@ class GuardedPort:
         return name
 
     def close(self) -> None:
-        """Accept nobody any more, and turn away who is at the guards; who is through stays."""
+        """Stop accepting and close the sockets being checked. Established connections stay."""
         self._stop_listening()
         if self._resuming:
             self._resuming.cancel()
@@ -130,7 +114,7 @@ class GuardedPort:
             self._loop.remove_reader(opened)
 
     def _pause(self, seconds: float) -> None:
-        """Accept nobody for a while; the kernel keeps who comes meanwhile."""
+        """Stop accepting for a while; the kernel queues new connections."""
         self._stop_listening()
         if self._resuming is None:
             self._resuming = self._loop.call_later(seconds, self._listen)
@@ -145,9 +129,7 @@ class GuardedPort:
                 client, address = opened.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
                 return
-            except (
-                OSError
-            ) as error:  # no descriptor or memory is left; those that wait would call at once again
+            except OSError as error:  # out of descriptors or memory; an immediate retry would spin
                 log.warning("cannot accept connections: %s", error.strerror)
                 self._pause(_BREATH)
                 return
@@ -159,14 +141,14 @@ class GuardedPort:
         maximum = self._guards.max_connections
         if maximum and len(self._there) >= maximum:
             self._counters.connections_over_limit += 1
-            log.info("closed a connection from %s: there are %d", address, maximum)
+            log.info("Rejected a connection from %s: the limit of %d is reached", address, maximum)
             client.close()
             return
         if not self._guards.is_proxied and not self._may_come(address):
             client.close()
             return
         client.setblocking(False)
-        connection, shell = self._shell()  # now, since the time for its CONNECT runs from now
+        connection, shell = self._shell()  # now, because this starts its CONNECT timeout
         self._there.add(connection)
         connection.left = self._there.discard
         task = self._loop.create_task(self._pass(client, address, connection, shell))
@@ -195,14 +177,14 @@ class GuardedPort:
                 self._there.discard(connection)
 
     def _may_come(self, address: object) -> bool:
-        """Whether an address has not opened too many; if it has, that is counted."""
+        """Whether an address is within its rate; a rejection is counted."""
         rates = self._guards.rates
         if rates is None or not isinstance(address, tuple):
             return True
         if rates.may_come(str(address[0]), self._loop.time()):
             return True
         self._counters.connections_over_rate += 1
-        log.info("closed a connection from %s: it opens too many", address[0])
+        log.info("Rejected a connection from %s: its connection rate is exceeded", address[0])
         return False
 
     async def _read_origin(self, client: socket.socket) -> tuple[str, int] | None:

@@ -14,7 +14,7 @@ from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
 from telemetry.counters import Counters
 
-_BACKLOG = 4096  # connections that may wait: all clients of a gateway that died come at once
+_BACKLOG = 4096  # pending connections; a failed node's clients all arrive at once
 Shell = Callable[[], tuple[Connection, asyncio.Protocol]]
 
 
@@ -38,7 +38,7 @@ class Listeners:
         self._counters = counters
         self._open: list[asyncio.Server | GuardedPort] = []
         self._watch: asyncio.TimerHandle | None = None
-        # Twice a packet: one that is somewhat too large is then told so in MQTT (0x95) before its frame is too large.
+        # Twice a packet, so that a slightly oversize one gets the MQTT reason code 0x95.
         self._maximum_message_size = 2 * max_packet_size
         self.tcp: tuple[str, int] = (config.host, config.port)
         """Where MQTT over TCP is accepted, if it is."""
@@ -61,31 +61,28 @@ class Listeners:
             self._guards_of_wss = self._guards(config.wss_proxied, config.wss_max_connections, certificates)
 
     async def open(self) -> dict[str, object]:
-        """Accept clients.
-
-        Returns:
-            What the LISTENING line says of it.
+        """Listen, and return the fields of the LISTENING line.
 
         Raises:
-            OSError: An address can't be listened on; it stands in `filename`.
+            OSError: Binding failed; `filename` has the address.
         """
         config, where = self._config, dict[str, object]()
         if config.tcp_enabled:
             self.tcp = await self._listen(self._shell, config.host, config.port, self._guards_of_tcp)
-            where |= _told(self.tcp)
+            where |= _address_fields(self.tcp)
         if self._guards_of_tls is not None:
             self.tls = await self._listen(self._shell, config.tls_host, config.tls_port, self._guards_of_tls)
-            where["tls"] = _told(self.tls)
+            where["tls"] = _address_fields(self.tls)
         if config.ws_enabled:
             self.websocket = await self._listen(
                 self._websocket, config.ws_host, config.ws_port, self._guards_of_websocket
             )
-            where["websocket"] = _told(self.websocket) | {"path": WEBSOCKET_PATH}
+            where["websocket"] = _address_fields(self.websocket) | {"path": WEBSOCKET_PATH}
         if self._guards_of_wss is not None:
             self.wss = await self._listen(
                 self._websocket, config.wss_host, config.wss_port, self._guards_of_wss
             )
-            where["wss"] = _told(self.wss) | {"path": WEBSOCKET_PATH}
+            where["wss"] = _address_fields(self.wss) | {"path": WEBSOCKET_PATH}
         if self._certificates and config.certificates_interval:
             self._look_soon()
         return where
@@ -98,7 +95,7 @@ class Listeners:
         return {kind: f"{where[0]}:{where[1]}" for kind, where in found.items() if where is not None}
 
     def close(self) -> None:
-        """Accept nobody any more; who is in stays in."""
+        """Stop accepting. Established connections stay."""
         for each in self._open:
             each.close()
         if self._watch:
@@ -110,7 +107,7 @@ class Listeners:
         return bool(self._certificates)
 
     def reload_certificates(self) -> None:
-        """Read them again; those that can't be used leave the former in place, and the log says why."""
+        """Reload the certificates. Invalid files are logged and ignored."""
         for each in self._certificates:
             each.reload()
 
@@ -164,5 +161,5 @@ class Listeners:
         return opened
 
 
-def _told(address: tuple[str, int]) -> dict[str, object]:
+def _address_fields(address: tuple[str, int]) -> dict[str, object]:
     return {"host": address[0], "port": address[1]}

@@ -1,8 +1,6 @@
-"""The header of the PROXY protocol, versions 1 and 2: where a connection comes from, as the proxy before us saw it.
+"""A sans-I/O parser for PROXY headers, versions 1 and 2 (HAProxy's "The PROXY protocol", sections 2.1 and 2.2).
 
-It does no input or output: it says how many bytes it wants next, never one beyond the header, so that what follows is
-left to whoever reads the socket afterwards (TLS, or MQTT). The format is HAProxy's "The PROXY protocol", sections 2.1
-and 2.2. Anything that is not to the letter is refused: a reader that guesses takes a client's words for the proxy's.
+It never asks for a byte beyond the header. It is strict, so that client data cannot pass for a header.
 """
 
 from __future__ import annotations
@@ -14,42 +12,38 @@ from ipaddress import AddressValueError, IPv4Address, IPv6Address
 _START = b"PROXY "
 _SIGNATURE = b"\r\n\r\n\x00\r\nQUIT\n"
 _SHORTEST = len(b"PROXY UNKNOWN\r\n")
-_LONGEST_LINE = 107  # of version 1, with its end
+_LONGEST_LINE = 107  # of version 1, including CRLF
 _HEAD = 16  # of version 2: signature, version and command, family and transport, length
-_PIECE = 4_096  # read at a time of what stands behind the addresses
+_PIECE = 4_096  # bytes to read at a time after the addresses
 _PORT = re.compile(r"0|[1-9][0-9]{0,4}")
-_PROXY = 1  # the command that tells of a client; 0, LOCAL, is the proxy's own connection
+_PROXY = 1  # the command for a relayed client; 0, LOCAL, is the proxy's own connection
 _LENGTHS = {0x00: 0, 0x11: 12, 0x12: 12, 0x21: 36, 0x22: 36, 0x31: 216, 0x32: 216}
-"""Of version 2: the families and transports that there are, and how long their addresses and ports are together."""
+"""Version 2: the length of the addresses and ports, by family and transport."""
 _HOSTS: dict[int, tuple[type[IPv4Address] | type[IPv6Address], int]] = {
     0x11: (IPv4Address, 4),
     0x21: (IPv6Address, 16),
 }
-"""Those that can be ours, TCP over IPv4 and IPv6; with the others the header is read, and tells of nobody."""
+"""TCP over IPv4 and IPv6. Other families are parsed but yield no address."""
 
 
 class ProxyHeaderError(Exception):
-    """What came is no header."""
+    """The bytes are not a valid PROXY header."""
 
 
 class ProxyHeader:
-    """Reads one. Ask for `wanted` bytes, give what came to `receive`, until `is_complete`."""
+    """Pass up to `wanted` bytes to `receive` until `is_complete`."""
 
     def __init__(self) -> None:
         self._data = bytearray()
         self.wanted = _SHORTEST
         """How many bytes may be read next at most."""
         self.is_complete = False
-        """Whether all of it has come."""
+        """Whether the whole header has been read."""
         self.origin: tuple[str, int] | None = None
-        """The client's host and port. None where the header tells none: the proxy itself asks how we are."""
+        """The client's host and port; None if the header has none, as in a health check."""
 
     def receive(self, data: bytes) -> None:
-        """Take at least one and at most `wanted` bytes that came.
-
-        Raises:
-            ProxyHeaderError: They are no header, or none that can be.
-        """
+        """Take between one and `wanted` bytes. Raises `ProxyHeaderError`."""
         begun = self._data
         begun += data
         if begun.startswith(_START[: len(begun)]):
@@ -72,7 +66,7 @@ class ProxyHeader:
                 raise ProxyHeaderError(f"its line has more than {_LONGEST_LINE} bytes")
 
     def _read_binary(self, begun: bytearray) -> None:
-        """Version 2: a head, the addresses, and more, which is passed over."""
+        """Version 2: a fixed part, the addresses, and extensions, which are skipped."""
         if len(begun) < _HEAD:
             self.wanted = _HEAD - len(begun)
             return

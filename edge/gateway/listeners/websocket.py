@@ -1,8 +1,6 @@
-"""MQTT over WebSocket: a transport for a connection's shell, on top of the socket's own (section 6).
+"""MQTT over WebSocket (section 6), with the `websockets` library for the handshake and the frames.
 
-To the socket it is a protocol, to the connection a transport that carries bytes; so all that holds for a TCP client
-(deadlines, back-pressure both ways, what happens when it is slow) holds here. The `websockets` library does the
-handshake and the frames; this knows nothing of MQTT but the sub-protocol's name.
+It is the socket's protocol and the connection's transport, so deadlines and back-pressure work as over TCP.
 """
 
 from __future__ import annotations
@@ -22,33 +20,35 @@ from websockets.typing import Subprotocol
 
 from edge.gateway.connections.connection import Connection
 
-_FAREWELL = 5.0  # seconds for a client to end its side when ours has ended
+_FAREWELL = 5.0  # seconds for a client to complete the closing handshake
 _REQUEST_BYTES = 16_384  # of an upgrade request; browsers with full cookie jars stay below
 _FRAME_BYTES = (
     65_536  # of a frame to a client: many allow no large ones, and packets may span frames [MQTT-6.0.0-2]
 )
 _SUB_PROTOCOLS = (Subprotocol("mqtt"), Subprotocol("mqttv3.1"))
-"""What is spoken, the better first; clients from before MQTT 3.1.1 know only the second name."""
+"""In order of preference; clients older than MQTT 3.1.1 know only the second."""
 
 
 class WebSocket(asyncio.Protocol, asyncio.Transport):
-    """One client's WebSocket.
-
-    Args:
-        connection: The shell that it is a transport for.
-        path: The path that an upgrade request must ask for.
-        maximum_message_size: The longest WebSocket message in bytes that is read.
-    """
+    """The transport of one connection. It serves only `path`, and messages up to `maximum_message_size` bytes."""
 
     __slots__ = (
-        "_connection", "_is_closing", "_is_slow", "_path", "_pong", "_requested", "_timer", "_transport", "_websocket"
-    )  # fmt: skip
+        "_connection",
+        "_is_closing",
+        "_is_slow",
+        "_path",
+        "_pong",
+        "_requested",
+        "_timer",
+        "_transport",
+        "_websocket",
+    )
 
     def __init__(self, connection: Connection, path: str, maximum_message_size: int) -> None:
         super().__init__()
         self._connection = connection
         self._path = path
-        # No compression: its window costs more memory than all else that an idle connection has.
+        # No compression: its window would be most of an idle connection's memory.
         self._websocket = ServerProtocol(
             select_subprotocol=_select_sub_protocol, max_size=maximum_message_size
         )
@@ -62,17 +62,17 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
     # the socket's side
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The client has connected; its time for a CONNECT runs from here on, the handshake included."""
+        """Start the CONNECT timeout, which includes the handshake."""
         self._transport = cast(asyncio.Transport, transport)
         self._connection.connection_made(self)
 
     def data_received(self, data: bytes) -> None:
-        """Bytes came: a piece of the request, or frames."""
+        """Handle a part of the upgrade request, or frames."""
         websocket = self._websocket
         websocket.receive_data(data)
         events = websocket.events_received()
         if self._is_closing:
-            self._say_goodbye()
+            self._shut_down()
         elif websocket.state is State.CONNECTING:
             self._requested += len(data)
             self._shake_hands(events)
@@ -92,12 +92,12 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._timer.cancel()
 
     def pause_writing(self) -> None:
-        """Too much waits for the socket."""
+        """The write buffer is full."""
         self._is_slow = True
         self._connection.pause_writing()
 
     def resume_writing(self) -> None:
-        """The socket takes again."""
+        """The write buffer has drained."""
         self._is_slow = False
         if self._pong and self._websocket.state is State.OPEN:
             self._socket.write(self._pong)
@@ -107,7 +107,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
     # the connection's side
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
-        """Send bytes in binary frames [MQTT-6.0.0-1]; nothing where the WebSocket is not, or no longer, open."""
+        """Send bytes in binary frames [MQTT-6.0.0-1], unless the WebSocket is not open."""
         websocket = self._websocket
         if self._is_closing or websocket.state is not State.OPEN:
             return
@@ -116,7 +116,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         self._socket.write(b"".join(websocket.data_to_send()))
 
     def close(self) -> None:
-        """Send what is written, then end it: with a close frame and the client's answer to it, where there is one."""
+        """Flush and close, with the closing handshake if the WebSocket is open."""
         if self._is_closing:
             return
         self._is_closing = True
@@ -124,13 +124,13 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._socket.close()
             return
         if not self._socket.is_reading():
-            self._socket.resume_reading()  # the answer stands behind what was not read
+            self._socket.resume_reading()  # the client's close frame follows unread data
         if self._websocket.state is State.OPEN:
             self._websocket.send_close(CloseCode.NORMAL_CLOSURE)
-        self._say_goodbye()
+        self._shut_down()
 
     def can_write_eof(self) -> bool:
-        """A WebSocket has no half; its own closing handshake is waited for."""
+        """A WebSocket cannot be half closed."""
         return False
 
     def abort(self) -> None:
@@ -147,11 +147,11 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         return self._socket.is_reading()
 
     def pause_reading(self) -> None:
-        """Read no more for now."""
+        """Pause the socket."""
         self._socket.pause_reading()
 
     def resume_reading(self) -> None:
-        """Read again."""
+        """Resume reading."""
         self._socket.resume_reading()
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
@@ -163,7 +163,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         return self._socket.get_write_buffer_size()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """What the socket's transport says."""
+        """Delegate to the socket's transport."""
         return self._socket.get_extra_info(name, default)
 
     # steps
@@ -226,7 +226,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._end()
 
     def _answer_pings(self) -> None:
-        """Send the library's pongs; to a client that takes nothing, only the last, and later (RFC 6455, 5.5.3)."""
+        """Send the pongs. A client that is not reading gets only the last, later (RFC 6455, 5.5.3)."""
         pongs = self._websocket.data_to_send()
         if not pongs:
             return
@@ -236,13 +236,13 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._socket.write(b"".join(pongs))
 
     def _end(self) -> None:
-        """No MQTT comes over it any more."""
+        """End the MQTT input."""
         self._is_closing = True
         self._connection.eof_received()
-        self._say_goodbye()
+        self._shut_down()
 
-    def _say_goodbye(self) -> None:
-        """Send what the library has to say, and see to it that the socket closes."""
+    def _shut_down(self) -> None:
+        """Send the library's last output, and close the socket."""
         socket, websocket = self._socket, self._websocket
         data = websocket.data_to_send()
         if socket.is_closing():
@@ -252,7 +252,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         if SEND_EOF in data:
             if websocket.close_rcvd is not None or not socket.can_write_eof():
                 socket.close()
-            else:  # closing at once, with bytes of the client's unread, would reset it and lose what we said
+            else:  # closing with unread data would reset the connection and lose our output
                 socket.write_eof()
         if self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(_FAREWELL, socket.abort)
@@ -264,7 +264,7 @@ def _is_of_upgrade(header: str) -> bool:
 
 
 def _select_sub_protocol(_: ServerProtocol, offered: Sequence[Subprotocol]) -> Subprotocol:
-    """`mqtt` where it is offered [MQTT-6.0.0-4]; who offers nothing that we speak is refused [MQTT-6.0.0-3]."""
+    """Prefer `mqtt` [MQTT-6.0.0-4]; reject a client that offers no supported name [MQTT-6.0.0-3]."""
     for name in _SUB_PROTOCOLS:
         if name in offered:
             return name

@@ -1,4 +1,4 @@
-"""A gateway's clients behind its entrance, with providers that the test plays."""
+"""A gateway's clients behind its authenticator, with providers that the test plays."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class PlayedSocket(asyncio.Transport):
 
 
 class Guarded(House):
-    """A gateway's clients, behind its entrance."""
+    """A gateway's clients, behind its authenticator."""
 
     def __init__(self, *providers: Provider, database: Database | None = None, timeout: float = 30.0) -> None:
         super().__init__()
@@ -122,7 +122,7 @@ class Guarded(House):
         connection.data_received(write_packet(Connect(client_id, version, **fields), version))
         return connection
 
-    async def let_in(self, client_id: str = "id", version: ProtocolVersion = V5, **fields: Any) -> Connection:
+    async def accept(self, client_id: str = "id", version: ProtocolVersion = V5, **fields: Any) -> Connection:
         """A client that is judged at once, and let in."""
         before = self.words().count("ConnectRequested")
         connection = self.connect(client_id, version, **fields)

@@ -43,7 +43,7 @@ async def test_passwords_rules_and_blocks(tmp_path: Path, monkeypatch: pytest.Mo
         for password in (b"wrong", b"", None):
             assert await house.code(house.connect("c", version, user_name="ann", password=password)) == wrong
         assert await house.code(house.connect("c", version)) == none
-    ann = await house.let_in("c", user_name="ann", password=b"right")
+    ann = await house.accept("c", user_name="ann", password=b"right")
     assert (ann.client_type, ann.permissions) == ("APPLICATION", None)
     stored.change_rules({"ann": lambda rules: replace(rules, subscribe=("a",))})
     await eventually(lambda: house.dropped == [ann], "the rules have changed")
@@ -66,7 +66,7 @@ async def test_blocks_without_providers(tmp_path: Path) -> None:
     house.access = open_access(url, house.counters, 30, house.clients.connect, house.dropped.append)
     await house.access.start()
     assert await house.code(house.connect("bad")) == ReasonCode.BANNED
-    good = await house.let_in("good")
+    good = await house.accept("good")
     assert (good.client_type, good.permissions) == (None, None)
     StoredCredentials(database).add(BasicCredentials(name="x", username="x", rules=Rules((), ())))
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "g.*", True)])

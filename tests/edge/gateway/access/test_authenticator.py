@@ -1,4 +1,4 @@
-"""Who gets past the entrance, in which order, and what the others are told."""
+"""Who gets past the authenticator, in which order, and what the others are told."""
 
 from __future__ import annotations
 
@@ -154,7 +154,7 @@ async def test_a_will_is_a_publish(version: ProtocolVersion, code: int, delay: i
 
 async def test_a_proof_ends_and_the_connection_with_it() -> None:
     house = Guarded(allowing(expires_at=time.time() + 1.0))
-    connection = await house.let_in()
+    connection = await house.accept()
     async with asyncio.timeout(120):
         await house.over[connection].wait()
     assert await house.farewell(connection) == ReasonCode.NOT_AUTHORIZED
@@ -185,13 +185,13 @@ async def test_a_gateway_that_stops_tells_those_who_wait() -> None:
 async def test_no_more_are_judged_at_a_time_than_may_be(version: ProtocolVersion, code: int) -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
-    entrance = house.access._entrance
-    entrance._entry = replace(entrance._entry, most_at_a_time=2)
+    authenticator = house.access._authenticator
+    authenticator._entry = replace(authenticator._entry, most_at_a_time=2)
     first, _ = house.connect("a"), house.connect("b")
     await provider.until_asked(2)
     assert await house.code(house.connect("c", version)) == code
     first.eof_received()
-    await until(lambda: len(entrance._judging) == 1)
+    await until(lambda: len(authenticator._pending) == 1)
     house.connect("c", version)
     await provider.until_asked(3)
     await house.access.close()

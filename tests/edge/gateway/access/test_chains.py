@@ -30,7 +30,7 @@ def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 async def opened(url: str) -> tuple[Guarded, Database]:
-    """A gateway's clients behind its entrance, and the database as the administration has it."""
+    """A gateway's clients behind its authenticator, and the database as the administration has it."""
     database = open_database(url)
     StoredCredentials(database).add(
         BasicCredentials(
@@ -52,7 +52,7 @@ async def look(house: Guarded) -> None:
 async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     house, database = await opened(url)
     stored = StoredProviders(database)
-    early = await house.let_in("early")
+    early = await house.accept("early")
     assert house.access.in_force == Authentication((), "none")
     await asyncio.to_thread(stored.put_order, ["basic"])
     await look(house)
@@ -62,11 +62,11 @@ async def test_a_provider_is_switched_on_and_off(url: str) -> None:
         await house.code(house.connect("ann", user_name="ann", password=b"wrong"))
         == BAD_USER_NAME_OR_PASSWORD
     )
-    await house.let_in("ann", user_name="ann", password=b"right")
+    await house.accept("ann", user_name="ann", password=b"right")
     assert house.state(early) is State.CONNECTED
     await asyncio.to_thread(stored.put_order, [])
     await look(house)
-    await house.let_in("stranger")
+    await house.accept("stranger")
     await house.access.close()
     database.close()
 
@@ -116,7 +116,7 @@ async def test_who_is_being_judged_is_judged_to_the_end_by_the_former_chain() ->
     house = Guarded(former)
     waiting = house.connect("early", user_name="ann", password=b"x")
     await former.until_asked(1)
-    house.access._entrance.replace(Chain([Quick(lambda _: Failure("nobody comes in"))]))
+    house.access._authenticator.replace(Chain([Quick(lambda _: Failure("nobody comes in"))]))
     assert (
         await house.code(house.connect("late", user_name="ann", password=b"x")) == BAD_USER_NAME_OR_PASSWORD
     )

@@ -73,7 +73,7 @@ def _permissions(connection: Connection) -> Permissions | None:
 async def test_changed_rules_hold_on_open_connections(database: Database) -> None:
     house = Watched(database)
     await house.started()
-    connection = await house.let_in(will=Will("up/gone", b""))
+    connection = await house.accept(will=Will("up/gone", b""))
     assert connection.permissions is not None
     assert connection.permissions.publish("up/1") is not None
     house.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
@@ -92,7 +92,7 @@ async def test_changed_rules_hold_on_open_connections(database: Database) -> Non
 async def test_without_credentials_nobody_stays(database: Database) -> None:
     house = Watched(database)
     await house.started()
-    connection = await house.let_in()
+    connection = await house.accept()
     house.stored.remove("all")
     await look(house)
     assert await house.farewell(connection) == ReasonCode.NOT_AUTHORIZED
@@ -109,8 +109,8 @@ async def test_the_blocked_are_sent_away_and_kept_out(
 ) -> None:
     house = Watched(database)
     await house.started()
-    good = await house.let_in("good")
-    bad = await house.let_in("bad", user_name="eve")
+    good = await house.accept("good")
+    bad = await house.accept("bad", user_name="eve")
     house.blocks.put([block])
     await look(house)
     assert await house.farewell(bad) == ReasonCode.ADMINISTRATIVE_ACTION
@@ -119,7 +119,7 @@ async def test_the_blocked_are_sent_away_and_kept_out(
     assert await house.code(again) == code
     house.blocks.remove(block)
     await look(house)
-    await house.let_in("bad", user_name="eve")
+    await house.accept("bad", user_name="eve")
     await house.access.close()
 
 
@@ -129,7 +129,7 @@ async def test_while_the_database_does_not_answer_what_is_known_holds(
     """Who is in stays in with its rules, who is blocked stays out; changes are taken up when it is back."""
     house = Watched(database)
     await house.started()
-    good = await house.let_in("good")
+    good = await house.accept("good")
     house.blocks.put([Block(Subject.CLIENT_ID, "bad")])
     await look(house)
     house.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
@@ -160,9 +160,9 @@ async def test_who_is_judged_while_rules_change_gets_them_too(database: Database
             await waits.wait()
             return Success(ClientType.DEVICE, stale.rules, "all", stale.id)
 
-    house.access._entrance._chain._providers = (Slow(lambda _: Success(ClientType.DEVICE, Rules(), "")),)
+    house.access._authenticator._chain._providers = (Slow(lambda _: Success(ClientType.DEVICE, Rules(), "")),)
     connection = house.connect()
-    await until(lambda: len(house.access._entrance._judging) == 1)
+    await until(lambda: len(house.access._authenticator._pending) == 1)
     house.stored.change_rules({"all": lambda rules: replace(rules, publish=())})
     await look(house)
     waits.set()
