@@ -1,0 +1,160 @@
+"""What the records of a real `UplinkWriter` lead to."""
+
+import pytest
+
+from contracts import persisted_record, publish_record, session_event, subscription_record
+from contracts.link.envelope import wrap
+from contracts.link.leases import EdgeRecord, Fence, Heartbeat, Join, LeaseExpired, Leave, Serving
+from contracts.link.port import FENCED, InboundMessage, Log, Result
+from contracts.session_event import CommandGiven, ConnectionEnded
+from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
+from coordinator.publishing.batch_publisher import Prepared
+from edge.gateway.link.uplink import UplinkWriter
+from kafkaio import Message
+
+OWN_KEY = subscription_record.encode_key("c", "own")
+
+
+class Topic:
+    """Stands in for the edge's appender and for the intake's consumer."""
+
+    pending = 0
+
+    def __init__(self):
+        self.records = []
+        self.uplink = Uplink("uplink", "edge", EdgeRecord(), "gw", lambda _node, key: key == OWN_KEY)
+        self.writer = self.join("boot")
+        assert self.effects().events == [Serving("gw")]
+
+    def enqueue(self, topic, value, key, headers, *_):
+        self.records.append(
+            Message(topic=topic, offset=len(self.records), key=key, value=value, headers=headers)
+        )
+
+    def join(self, boot):
+        writer = UplinkWriter("uplink", boot, self)
+        writer.request(Join(60_000), 0)
+        return writer
+
+    def fence(self, connection_id="one", boot="boot"):
+        value, headers = wrap(Fence("c", connection_id), boot)
+        self.enqueue("uplink", value, b"", headers)
+
+    def publish(self, name, headers=(), exchange=0):
+        self.writer.publish(InboundMessage(name, b"", 1, False, list(headers), "c", "one", exchange))
+
+    def append(self, log, key, value, headers=()):
+        self.writer.append(log, key, value, headers, lambda _: None, "one")
+
+    def effects(self):
+        effects = Effects()
+        for entry in map(self.uplink.read, self.records[self.uplink.next_offset :]):
+            is_message = isinstance(entry.content, InboundMessage)
+            self.uplink.apply(entry, Prepared(entry.content) if is_message else Result(), effects)
+        return effects
+
+
+@pytest.fixture
+def topic():
+    return Topic()
+
+
+def names(effects):
+    return [one.message.topic for one in effects.publishes]
+
+
+def ended(node="edge"):
+    return session_event.encode(ConnectionEnded(node, "boot", "one", None, 1))
+
+
+@pytest.mark.parametrize(
+    "supersede",
+    [
+        Topic.fence,
+        lambda t: t.join("next"),
+        lambda t: t.writer.request(Leave(), 1),
+        lambda t: t.uplink.expire(Effects()),
+    ],
+    ids=["fence", "restart", "leave", "expiry"],
+)
+def test_only_what_may_have_been_acknowledged_passes_afterwards(topic, supersede):
+    supersede(topic)
+    topic.effects()
+    topic.publish("acknowledged")
+    topic.publish("unacknowledged", exchange=7)
+    topic.append(Log.SUBSCRIPTIONS, subscription_record.encode_key("c", "moved"), None)
+    effects = topic.effects()
+    assert names(effects) == ["acknowledged"]
+    assert not effects.subscriptions
+    assert set(effects.results.values()) <= {FENCED}
+
+
+def test_a_fence_applies_from_its_offset_until_the_edge_confirms_the_end(topic):
+    topic.fence(boot="earlier")
+    topic.publish("before", exchange=1)
+    topic.fence()
+    topic.fence()
+    topic.publish("after", exchange=2)
+    topic.append(Log.SUBSCRIPTIONS, OWN_KEY, None)
+    effects = topic.effects()
+    assert names(effects) == ["before"]
+    assert effects.results == {2: Result(), 3: FENCED, 4: Result()}
+    assert [(one.connection, one.is_lost) for one in effects.disconnects] == [("one", True)]
+    topic.append(Log.SESSION_EVENTS, b"c", ended())
+    assert not topic.effects().records
+    assert not topic.uplink.state.fenced
+
+
+def test_too_many_fences_end_the_lease(topic):
+    for number in range(MAX_FENCED + 1):
+        topic.fence(str(number))
+    assert topic.effects().events == [LeaseExpired()]
+
+
+def test_a_repeated_record_is_dropped(topic):
+    topic.publish("t")
+    topic.enqueue("uplink", b"", b"t", topic.records[-1].headers())
+    assert names(topic.effects()) == ["t"]
+
+
+def test_requests_need_the_current_epoch_and_no_transaction(topic):
+    topic.writer.request(Heartbeat(), 0)
+    current = topic.writer.request(Heartbeat(), 1)
+    effects = topic.effects()
+    assert [envelope.sequence for envelope, _ in effects.requests] == [current]
+    assert not effects.needs_commit
+
+
+def test_the_node_the_routes_and_the_time_are_not_the_edges_to_choose(topic):
+    topic.publish(
+        "t", [("node", b"other"), publish_record.routes_header([publish_record.RouteHit("#", "other")])]
+    )
+    topic.append(Log.SESSION_EVENTS, b"c", ended())
+    effects = topic.effects()
+    record = publish_record.decode(b"t", b"", effects.publishes[0].message.headers)
+    assert (record.node, record.routes) == ("edge", ())
+    assert session_event.decode_event(effects.records[0].value).at_ms > 1
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda t: t.enqueue("uplink", b"", b"t", []),
+        lambda t: t.enqueue("uplink", b"", b"t", [("link", b"\xc1")]),
+        lambda t: t.publish("a/#"),
+        lambda t: t.publish("$SYS/brokers/other/uptime"),
+        lambda t: t.append(Log.SESSION_EVENTS, b"c", ended("other")),
+        lambda t: t.append(Log.SESSION_EVENTS, b"c", session_event.encode(CommandGiven("1", "clear"))),
+        lambda t: t.append(Log.SUBSCRIPTIONS, OWN_KEY, b'{"filter":"own","node":"other"}'),
+        lambda t: t.append(
+            Log.ACKNOWLEDGEMENTS, b"c", *persisted_record.encode_event(persisted_record.EventKind.CLEARED)
+        ),
+        lambda t: t.append(Log.STATES, b"router", None),
+    ],
+)
+def test_a_bad_record_is_counted_and_skipped(topic, write):
+    write(topic)
+    topic.publish("good")
+    effects = topic.effects()
+    assert (effects.rejected, names(effects)) == (1, ["good"])
+    assert not (effects.records or effects.subscriptions or effects.reports)
