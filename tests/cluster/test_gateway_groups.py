@@ -7,10 +7,10 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
 from coordinator.sessions.membership import group_of
-from edge.gateway.gateway import Gateway
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio import NewTopic
 from kafkaio.clients import new_admin, new_producer

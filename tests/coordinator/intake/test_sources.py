@@ -157,4 +157,4 @@ def test_a_bad_record_is_counted_and_skipped(topic, write):
     topic.publish("good")
     effects = topic.effects()
     assert (effects.rejected, names(effects)) == (1, ["good"])
-    assert not (effects.records or effects.subscriptions or effects.reports)
+    assert effects.records == effects.subscriptions == effects.reports == []

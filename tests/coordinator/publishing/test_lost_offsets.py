@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
@@ -13,7 +14,6 @@ from coordinator.publishing.lost_offsets import check_offsets
 from coordinator.publishing.probing import Probing
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
-from edge.gateway.gateway import Gateway
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio import KafkaError
 from kafkaio.appender import Appender

@@ -12,12 +12,12 @@ import pytest
 from confluent_kafka import Consumer, Message, TopicPartition
 
 from admin.demo.client import Client, ConnectionLostError
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
 from contracts.will_record import Will as StoredWill
 from contracts.will_record import will_header
-from edge.gateway.gateway import Gateway
 from edge.gateway.publish.ingress import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties

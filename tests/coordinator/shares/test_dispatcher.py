@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from confluent_kafka import Producer
 
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import subscription_partition
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord, encode_key, encode_value
-from edge.gateway.gateway import Gateway
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel, SubAck, Subscribe, Subscription
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion

@@ -11,9 +11,9 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
+from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.application_shares import consumer_group, share_target
-from edge.gateway.gateway import Gateway
 from edge.mqtt.packets import PubAck, Publish, SubAck, Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import Properties
 from kafkaio.destinations import Destinations

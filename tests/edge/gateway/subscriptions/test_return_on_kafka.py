@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from admin.node.combined import Gateway
 from contracts import subscription_record
 from contracts.kafka_topics import subscription_partition
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND
-from edge.gateway.gateway import Gateway
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from kafkaio.records import record_headers
