@@ -27,8 +27,14 @@ settings.register_profile(
 settings.register_profile("seeded", settings.get_profile("explore"), derandomize=True)
 settings.load_profile("seeded")
 
-# A test's JVMs end before the second compiler has given back what it takes: half of what a router needs to start.
-os.environ.setdefault("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1")
+# Tests start many short-lived JVMs.
+_JAVA_OPTIONS = (
+    "-XX:TieredStopAtLevel=1",  # The second compiler would not repay its cost.
+    "-XX:ReservedCodeCacheSize=128m",  # The option above shrinks the default to 48 MiB.
+    "-XX:MetaspaceSize=128m",  # No full collections merely because classes are loading.
+    "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
+)
+os.environ.setdefault("JDK_JAVA_OPTIONS", " ".join(_JAVA_OPTIONS))
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,7 @@ GROUPS = {
     "tests/live/": SHARED_STACK,
     "tests/notebooks/": SHARED_STACK,
     "tests/admin/stack/test_embedded.py": SHARED_STACK,
+    "tests/upgrade/": "upgrade",
     "tests/routing/": "the router's Spark session",
     "tests/sinks/": "the sinks' Spark session",
     "tests/stores/": "stores",

@@ -43,9 +43,10 @@ class BrokerFailures(Chaos):
         tell: Tell,
         cluster: SecuredKafka,
         faults: Sequence[BrokerFault] = ALL_FAULTS,
+        warm_up: float = _WARM_UP,
     ) -> None:
         super().__init__(stack, replace(options, is_roaming=False), tell)
-        self._cluster, self._planned = cluster, faults
+        self._cluster, self._planned, self._warm_up = cluster, faults, warm_up
         self._probes: list[Exchange] = []
 
     async def _strike(self) -> None:
@@ -59,7 +60,7 @@ class BrokerFailures(Chaos):
         await witness.subscribe(Subscription(f"{WILLS}/#", 1))
         probing = asyncio.create_task(self._probe(witness))
         try:
-            await asyncio.sleep(_WARM_UP)
+            await asyncio.sleep(self._warm_up)
             for fault in self._planned:
                 await self._fail(*fault)
                 await asyncio.sleep(_CALM)

@@ -90,6 +90,7 @@ async def publish_until(publisher: Peer, topic: str, count: int, until: asyncio.
     while not until.is_set():
         await publisher.publish(topic, str(count), 2)
         count += 1
+        await asyncio.sleep(0.02)  # Full speed would take the CPU from the JVMs that are restarting.
     return count
 
 

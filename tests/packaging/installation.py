@@ -7,12 +7,15 @@ import subprocess
 import sys
 import venv
 from contextlib import contextmanager
+from importlib.metadata import distribution
 
-from admin.stack.wheel import packages
+from admin.stack.spark_submit import submit_environment
+from admin.stack.wheel import build_wheel, packages
+from tests.packaging.dependencies import dependencies
 
 
 class Installation:
-    """It sees nothing of the clone or of the tests' environment. Dependencies come from pip's package index."""
+    """It sees nothing of the clone, and only the dependencies that the package declares."""
 
     def __init__(self, root):
         self.bin = root / "venv" / "bin"
@@ -36,6 +39,21 @@ class Installation:
         # Compiling every module takes far longer than compiling those that get imported.
         command = [*pip, "install", "--quiet", "--no-compile", *requirements]
         subprocess.run(command, env=self.environment, cwd=self.bin, check=True)
+
+    def install_wheel(self, extra):
+        """Install this clone's wheel. Its dependencies are linked, because unpacking Spark takes half a minute."""
+        [site_packages] = self.bin.parent.glob("lib/*/site-packages")
+        linked = {
+            found.locate_file(top)
+            for found in map(distribution, dependencies({extra}))
+            for top in {file.parts[0] for file in found.files} - {"..", "__pycache__"}
+        }
+        for source in linked:
+            (site_packages / source.name).symlink_to(source)
+        # With no source of packages, pip checks the linked ones but cannot replace them.
+        self.install("--isolated", "--no-index", f"{build_wheel(self.folder.parent / 'dist')}[{extra}]")
+        # The jars are the same files, so their class archive fits.
+        self.environment["SPARK_SUBMIT_OPTS"] = submit_environment()["SPARK_SUBMIT_OPTS"]
 
     def run(self, program, *arguments):
         return subprocess.run(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from importlib.metadata import packages_distributions, requires
+from importlib.metadata import packages_distributions
 
 import pytest
-from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from admin.stack import wheel
+from tests.packaging.dependencies import dependencies
 
 _IMPORTS = """
 import importlib, sys
@@ -76,7 +76,7 @@ def distributions():
 
 @pytest.mark.parametrize("extra", NEEDS, ids=lambda extra: extra or "none")
 def test_an_extra_installs_what_its_code_imports(extra, distributions):
-    installed = _installed({extra} - {""})
+    installed = dependencies({extra} - {""})
     absent = {top for top, names in distributions.items() if not names & installed}
     assert "hypothesis" in absent
     assert ("pyspark" in absent) == (extra in ("", "postgresql", "admin"))
@@ -85,28 +85,3 @@ def test_an_extra_installs_what_its_code_imports(extra, distributions):
         check=True,
         cwd=wheel.SOURCE,
     )
-
-
-def _installed(extras: set[str]) -> set[str]:
-    """The names of all that comes with the package and these extras."""
-    settings = wheel.settings()
-    texts = [
-        settings["options"]["install_requires"],
-        *(settings["options.extras_require"][extra] for extra in extras),
-    ]
-    lines = [line.strip() for text in texts for line in text.splitlines()]
-    waiting = [Requirement(line) for line in lines if line and not line.startswith("#")]
-    found: set[str] = set()
-    seen: set[str] = set()
-    while waiting:
-        one = waiting.pop()
-        if str(one) in seen:
-            continue
-        seen.add(str(one))
-        found.add(canonicalize_name(one.name))
-        for text in requires(one.name) or []:
-            needed = Requirement(text)
-            wanted = [{"extra": extra} for extra in one.extras] or [{"extra": ""}]
-            if needed.marker is None or any(needed.marker.evaluate(each) for each in wanted):
-                waiting.append(needed)
-    return found

@@ -10,7 +10,6 @@ from contextlib import closing
 import pytest
 
 from admin.stack.gateway import MqttAddress
-from admin.stack.wheel import build_wheel
 from contracts.kafka_topics import KafkaTopics
 from stores import open_store
 from stores.historical import StatisticsStore
@@ -26,7 +25,7 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
 def installed(tmp_path_factory):
     root = tmp_path_factory.mktemp("installed")
     installation = Installation(root)
-    installation.install(f"{build_wheel(root / 'dist')}[embedded]")
+    installation.install_wheel("embedded")
     return installation
 
 

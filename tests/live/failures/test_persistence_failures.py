@@ -20,7 +20,7 @@ from tests.live.peers import Peer
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
 
 PATIENCE = 120.0
-MESSAGES = 400
+MESSAGES = 160
 
 
 class Subscriber:

@@ -1,0 +1,35 @@
+"""The distributions that setup.cfg requires, as installed in the tests' environment."""
+
+from __future__ import annotations
+
+from importlib.metadata import requires
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from admin.stack import wheel
+
+
+def dependencies(extras: set[str]) -> set[str]:
+    """The names of all that comes with the package and these extras."""
+    settings = wheel.settings()
+    texts = [
+        settings["options"]["install_requires"],
+        *(settings["options.extras_require"][extra] for extra in extras),
+    ]
+    lines = [line.strip() for text in texts for line in text.splitlines()]
+    waiting = [Requirement(line) for line in lines if line and not line.startswith("#")]
+    found: set[str] = set()
+    seen: set[str] = set()
+    while waiting:
+        one = waiting.pop()
+        if str(one) in seen:
+            continue
+        seen.add(str(one))
+        found.add(canonicalize_name(one.name))
+        for text in requires(one.name) or []:
+            needed = Requirement(text)
+            wanted = [{"extra": extra} for extra in one.extras] or [{"extra": ""}]
+            if needed.marker is None or any(needed.marker.evaluate(each) for each in wanted):
+                waiting.append(needed)
+    return found
