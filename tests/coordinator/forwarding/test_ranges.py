@@ -1,4 +1,4 @@
-"""Stretches of the persisted log, for many clients at once, against what each would read alone."""
+"""Ranges of the persisted log, for many clients at once, against what each would read alone."""
 
 from __future__ import annotations
 
@@ -10,11 +10,8 @@ import pytest
 from contracts import persisted_record, probe_record
 from contracts.persisted_log import PartitionFold, Position
 from contracts.persisted_record import EventKind, Message
-from contracts.publish_record import PublishRecord, encode_headers, packet_id_header
-from contracts.session_event import InboundExchange
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio.clients import new_producer
-from kafkaio.records import position_of
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.nodes import Cluster
 
@@ -36,7 +33,7 @@ def reader(cluster: Cluster) -> Iterator[OffsetRangeReader]:
             value, headers = b"%d" % what, message_headers((0, what))
         producer.produce(cluster.topics.persisted, value, client_id.encode(), 0, headers=headers_of(headers))
     assert not producer.flush(PATIENCE)
-    reader = OffsetRangeReader(cluster.kafka, cluster.topics, 4)
+    reader = OffsetRangeReader(cluster.kafka, cluster.topics.persisted)
     yield reader
     reader.stop()
 
@@ -86,28 +83,3 @@ def test_answers_to_the_routers_markers_are_nobodys(cluster: Cluster, reader: Of
         producer.produce(cluster.topics.persisted, b"", b"a", 0, headers=headers)
     assert not producer.flush(PATIENCE)
     assert read(reader, {"a": position(12)}, 14) == {"a": [13]}
-
-
-def test_whose_publishes_are_there(cluster: Cluster, reader: OffsetRangeReader) -> None:
-    """By client, packet id, partition and place; what has no packet id is nobody's."""
-    producer = new_producer(cluster.kafka)
-    for client_id, packet_id, source in [("a", 1, 0), ("b", 1, 0), ("a", 2, 0), ("a", 3, 1), ("a", None, 0)]:
-        record = PublishRecord("t", b"", client_id, "gw1", 2)
-        headers = encode_headers(record)
-        if packet_id is not None:
-            headers.append(packet_id_header(packet_id))
-        producer.produce(cluster.topics.publishes, b"", b"t", source, headers=headers_of(headers))
-    assert not producer.flush(PATIENCE)
-    begun = [
-        ("a", InboundExchange(1, "begun", 0, 0)),  # there
-        ("b", InboundExchange(1, "begun", 0, 2)),  # only below its floor
-        ("a", InboundExchange(2, "begun", 0, 2)),  # there, at its floor
-        ("a", InboundExchange(3, "begun", 2, 0)),  # in another partition
-        ("a", InboundExchange(4, "begun", 1, 0)),  # nowhere
-    ]
-    found = reader.thread.submit(reader.find_published, begun).result(PATIENCE)
-    assert {name: position_of(message) for name, message in found.items()} == {
-        ("a", 1): (0, 0),
-        ("a", 2): (0, 2),
-    }
-    assert reader.thread.submit(reader.find_published, []).result(PATIENCE) == {}

@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import cast
 
 from confluent_kafka import Message
@@ -105,10 +106,17 @@ class Setting:
         self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
         self.marks = DeduplicationOffsets()
         self.counters = Counters()
+        self.tracing = SimpleNamespace(active=None)
         self.fanout = Fanout(
-            self.local, self.marks, self.counters, lambda _: None, lambda _: None, lambda _: None,
-            LiveOrder(lambda: 0),
-        )  # fmt: skip
+            self.local,
+            self.marks,
+            self.counters,
+            lambda _: None,
+            lambda _: None,
+            lambda _: None,
+            LiveOrder(),
+            self.tracing,
+        )
 
     def subscribe(self, client_id: str, filter: str, subscription: Subscription) -> None:
         """As `Subscribing` does it, floors included."""

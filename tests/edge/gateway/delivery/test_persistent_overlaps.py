@@ -14,14 +14,10 @@ from contracts.persisted_record import Message
 from contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from contracts.topics import matches
-from edge.gateway.connections.connection import Connection
-from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
-from edge.gateway.delivery.devices.feed import Feed
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.packets import Publish
-from telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import PlayedConnection
-from tests.edge.gateway.delivery.devices.test_feed import PlayedAcknowledgements
+from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting
 from tests.edge.gateway.delivery.test_fanout import HELD, PlayedClient, Record, Sent, Setting, by, shown
 
 
@@ -84,12 +80,9 @@ async def check(
     here = Setting(cast(PlayedClient, client))
     for filter, subscription in held.items():
         here.subscribe("c", filter, subscription)
-    local = cast(LocalSubscriptions[PlayedConnection], here.local)
-    feed = Feed(
-        cast(Connection, client), 0, cast(Acknowledgements, PlayedAcknowledgements()), Counters(),
-        lambda topic, filter: local.counting(client, topic, filter), lambda _: None, 100, 10_000,
-    )  # fmt: skip
-    feed.loaded([], [], [])
+    client.find = lambda topic, filter: here.local.counting(client, topic, filter)
+    feed = FeedSetting(client=client)
+    feed.load([])
     routers = [routed(sent, held, first), routed(sent[again:], held, second)]
     downlink = [record for router in routers for record in router[0]]
     log = [record for router in routers for record in router[1]]

@@ -8,25 +8,39 @@ from typing import Any
 
 import pytest
 
-from contracts.session_event import APPLICATION, DEVICE, Granted
+from contracts.link.publishing import ExchangesRecovered
+from contracts.session_event import APPLICATION, DEVICE, Granted, InboundExchange
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
+from tests.links import FakeLink
 
-GRANTED = Granted("c", "handle", session_present=True, expiry=60, moved=True)
+GRANTED = Granted(
+    "c", "handle", session_present=True, expiry=60, moved=True, inbound=(InboundExchange(7, "begun", 0, 0),)
+)
 
 
-class House:
+class Resuming:
     """One connection, whose surroundings finish what they are asked for when the test says so."""
 
     def __init__(self, client_type: str = DEVICE, *, is_persistent: bool = True) -> None:
         self.done: list[str] = []
         self.waiting: list[Callable[[], None]] = []
-        feeding = SimpleNamespace(resume=self._resume, attach=lambda *_: self.done.append("attached"))
+        self.link = FakeLink()
+        feeding = SimpleNamespace(
+            resume=self._resume,
+            open=lambda _: None,
+            when_confirmed=lambda _, ready: ready(),
+            attach=lambda *_: self.done.append("attached"),
+        )
         parts: Any = {
-            "subscribing": SimpleNamespace(resume=self._serve), "persistence": feeding, "applications": feeding,
-            "returning": None, "limits": ServerLimits(),
-        }  # fmt: skip
+            "subscribing": SimpleNamespace(resume=self._serve),
+            "link": self.link,
+            "devices": feeding,
+            "applications": feeding,
+            "returning": None,
+            "limits": ServerLimits(),
+        }
         connection: Any = SimpleNamespace(
             core=SimpleNamespace(state=State.AWAITING_ACCEPT), is_kept=False,
             handle=SimpleNamespace(client_type=client_type, is_persistent=is_persistent),
@@ -37,7 +51,10 @@ class House:
 
     def make_ready(self) -> None:
         """What is to be looked up of the session is found."""
-        for _ in range(2 if self.connection.handle.client_type == APPLICATION else 1):
+        [(query, answered)] = self.link.unanswered
+        assert query.exchanges == GRANTED.inbound
+        answered(ExchangesRecovered(()))
+        if self.waiting and self.connection.handle.client_type == APPLICATION:
             self.finish()
 
     def finish(self) -> None:
@@ -56,34 +73,34 @@ class House:
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
 def test_a_client_is_let_in_when_its_subscriptions_lead_here(client_type: str) -> None:
     """And is fed from then on: what is fed to who is not in yet would never be sent."""
-    house = House(client_type)
-    house.make_ready()
-    assert house.done == ["served"]
-    assert house.connection.is_kept
-    house.finish()
-    assert house.done == ["served", "attached", "let in"]
+    resuming = Resuming(client_type)
+    resuming.make_ready()
+    assert resuming.done == ["served"]
+    assert resuming.connection.is_kept
+    resuming.finish()
+    assert resuming.done == ["served", "attached", "let in"]
 
 
 def test_so_is_who_lets_its_session_end() -> None:
-    house = House(is_persistent=False)
-    assert house.done == ["served"]
-    assert not house.connection.is_kept
-    house.finish()
-    assert house.done == ["served", "let in"]
+    resuming = Resuming(is_persistent=False)
+    assert resuming.done == ["served"]
+    assert not resuming.connection.is_kept
+    resuming.finish()
+    assert resuming.done == ["served", "let in"]
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
 def test_who_has_gone_meanwhile_is_not_served(client_type: str) -> None:
-    house = House(client_type)
-    house.connection.core.state = State.CLOSED
-    house.make_ready()
-    assert house.done == []
+    resuming = Resuming(client_type)
+    resuming.connection.core.state = State.CLOSED
+    resuming.make_ready()
+    assert resuming.done == []
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
 def test_who_goes_while_its_subscriptions_come_here_is_not_fed(client_type: str) -> None:
-    house = House(client_type)
-    house.make_ready()
-    house.connection.core.state = State.CLOSED
-    house.finish()
-    assert house.done == ["served"]
+    resuming = Resuming(client_type)
+    resuming.make_ready()
+    resuming.connection.core.state = State.CLOSED
+    resuming.finish()
+    assert resuming.done == ["served"]

@@ -11,6 +11,7 @@ from confluent_kafka import Message as KafkaMessage
 from contracts import probe_record
 from contracts.application_progress import Progress
 from contracts.headers import FILTER, ID, Headers
+from contracts.link.port import FENCED, Done, Result
 from contracts.persisted_record import packet_id
 from contracts.session_event import ApplicationProgress, SessionEvent
 from contracts.shared_record import SOURCES
@@ -24,7 +25,6 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
-from kafkaio.appender import Durable
 from telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import PlayedConnection, message_headers
 
@@ -58,7 +58,7 @@ class Setting:
         self.client = PlayedConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
         self.marks = DeduplicationOffsets()
-        self.told: list[tuple[Progress, Durable | None]] = []
+        self.told: list[tuple[Progress, Done | None]] = []
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
         connection = cast(Connection, self.client)
@@ -69,7 +69,7 @@ class Setting:
             self.marks.see, self.reporting, self.held.append,
         )  # fmt: skip
 
-    def _tell(self, client_id: str, event: SessionEvent, durable: Durable | None) -> None:
+    def _tell(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
         assert client_id == "c"
         assert isinstance(event, ApplicationProgress)
         assert event.connection == "connection"
@@ -148,7 +148,9 @@ async def test_qos_2_is_noted_before_pubrel() -> None:  # I5
     [(progress, durable)] = here.told
     assert progress == Progress(0, received=(0, 1))
     assert durable is not None
-    durable(None, cast(KafkaMessage, None))
+    durable(FENCED)
+    assert here.client.packets() == []
+    durable(Result())
     assert here.client.packets() == [PubRel(packet_id(0)), PubRel(packet_id(1))]
     assert here.feed.end() == []
     here.answer(PubComp(packet_id(0)))

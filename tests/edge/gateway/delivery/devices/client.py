@@ -26,6 +26,7 @@ class PlayedConnection:
     """What a feed knows of a connection, with the client's end in the test's hand."""
 
     tracer = None
+    id = "connection"
 
     def __init__(
         self, client_id: str = "c", receive_maximum: int = 10, version: ProtocolVersion = ProtocolVersion.V5

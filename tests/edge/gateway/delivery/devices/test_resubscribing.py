@@ -8,9 +8,9 @@ from contracts import persisted_record, retained_record
 from contracts.publish_record import PublishRecord, encode_headers
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from tests.edge.gateway.applications import test_feed as application
+from tests.edge.gateway.delivery.applications import test_feed as application
+from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message_headers
-from tests.edge.gateway.persistence import test_feed as device
 
 
 def live(offset, qos=1, retain=False):
@@ -45,9 +45,9 @@ class Session:
             feed.take(application.Record(self.offset, headers))
             feed.pump()
         elif self.offset:
-            feed.take(message)
+            self.setting.take(message)
         else:
-            feed.loaded([message], [], [])
+            self.setting.load([message])
         self.offset += 1
         return [(packet.qos, packet.retain) for packet in self.setting.client.packets()]
 

@@ -1,0 +1,190 @@
+"""Real forwarders, relays and edge delivery around an in-memory Kafka whose records a test can hold or lose."""
+
+import asyncio
+from collections import defaultdict
+from concurrent.futures import Future
+from types import SimpleNamespace
+
+from confluent_kafka import Message
+
+from contracts import persisted_record
+from contracts.attachment_record import AttachmentRecord
+from contracts.kafka_topics import KafkaTopics
+from contracts.link import messages
+from contracts.link.port import Result
+from contracts.persisted_log import PartitionFold
+from coordinator.forwarding.cursor import Cursor, decode_record
+from coordinator.forwarding.outlets import Outlets
+from coordinator.forwarding.partition import ForwardedPartition
+from coordinator.forwarding.ranges import OffsetRangeReader
+from coordinator.forwarding.relay import Relay
+from coordinator.services import Services
+from edge.gateway.delivery.devices.devices import Devices
+from edge.gateway.delivery.devices.streams import Streams
+from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
+from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.mqtt.events import DeliveryCompleted
+from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec
+from telemetry.counters import Counters
+from tests.edge.gateway.delivery.devices.client import PlayedConnection, message_headers
+from tests.links import FakeLink
+
+TOPICS = KafkaTopics()
+
+
+def run_inline(_executor, function, *args):
+    """Replaces `run_in_executor`, so that a number of loop iterations is all that a test waits for."""
+    future = Future()
+    future.set_result(function(*args))
+    return asyncio.wrap_future(future)
+
+
+class World:
+    """One partition. It is also the forwarders' and relays' `BestEffortWriter`."""
+
+    def __init__(self, store):
+        self.store, self.log, self.edges = store, [], []
+        self.in_transit = defaultdict(list)
+        self.held, self.congested, self.written = set(), set(), []
+        self.services, self.forwarders = Services(), []
+        self._sources = 0
+        self._ranges = OffsetRangeReader("unused", TOPICS.persisted)
+        self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log))
+        self._ranges._ranges = SimpleNamespace(
+            records=lambda _topic, _number, start, end: self.log[start:end]
+        )
+        self.add_forwarder()
+
+    def has_room(self, topic, _partition=0):
+        return topic.name not in self.congested
+
+    def write(self, topic, _partition, value, failed=None):
+        self.in_transit[topic.name].append(value)
+        self.written.append(SimpleNamespace(topic=topic.name, value=value, failed=failed))
+
+    def add_forwarder(self):
+        cursor = Cursor(0, self.store.partition_position(0), Counters())
+        outlets = Outlets(TOPICS, self.services, self)
+        self.forwarders.append(ForwardedPartition(cursor, self.store, self._ranges, outlets, len(self.log)))
+
+    def move_partition(self):
+        self.close()
+        self.add_forwarder()
+
+    def close(self):
+        while self.forwarders:
+            self.forwarders.pop().close()
+
+    def append(self, key, value, headers):
+        self.log.append(Message(partition=0, offset=len(self.log), key=key, value=value, headers=headers))
+
+    def route(self, count, qos=1, first=None, client_id="c", padding=0):
+        """Messages as the router writes them; with `first`, duplicates from that source offset on."""
+        start = self._sources if first is None else first
+        payloads = [b"%d" % number + bytes(padding) for number in range(start, start + count)]
+        for number, payload in enumerate(payloads, start):
+            self.append(client_id.encode(), payload, message_headers((0, number), qos))
+        self._sources = max(self._sources, start + count)
+        return payloads
+
+    def event(self, kind, *offsets):
+        self.append(b"c", *persisted_record.encode_event(kind, offsets))
+
+    def sink(self, up_to=None):
+        fold = PartitionFold(self.store.partition_position(0))
+        for record in self.log[fold.next_offset : up_to]:
+            fold.take(decode_record(record))
+        self.store.write(0, fold.batch())
+
+    def consume(self, topic):
+        return [] if topic in self.held else self.in_transit.pop(topic, [])
+
+    async def run(self, steps=60):
+        for _ in range(steps):
+            values = self.consume(TOPICS.attachments)
+            for forwarder in self.forwarders:
+                if TOPICS.persisted not in self.held:
+                    forwarder.take(self.log[forwarder.cursor.position :], len(self.log))
+                for value in values:
+                    for update in messages.decode(AttachmentRecord, value).updates:
+                        forwarder.update(update)
+            for edge in self.edges:
+                edge.step()
+            await asyncio.sleep(0)
+
+
+class Edge:
+    """An edge with one client, and its coordinator's relay."""
+
+    def __init__(self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False):
+        self.world, self.result = world, Result()
+        self.local, self.marks, self.counters = LocalSubscriptions(), DeduplicationOffsets(), Counters()
+        services = world.services if is_local else Services()
+        forwarder = SimpleNamespace(partition=lambda _: world.forwarders[-1], on_assigned=lambda _: None)
+        self.relay = Relay(services, TOPICS.of_attachments(1), world, forwarder if is_local else None)
+        self.link = FakeLink(services, node=node, is_remote=not is_local)
+        config = SimpleNamespace(node=node, topics=TOPICS, max_queued=max_queued, max_queued_bytes=max_bytes)
+        context = SimpleNamespace(
+            config=config, boot="boot", counters=self.counters, link=self.link, messages=self
+        )
+        self.devices = Devices(
+            context, self.local, Streams(context, self.marks, SimpleNamespace(active=None))
+        )
+        world.edges.append(self)
+
+    def follow(self, topic, take):
+        self.downlink, self._take = topic, take
+
+    def step(self):
+        self.relay.heartbeat(0)
+        self._take([Message(value=value) for value in self.world.consume(self.downlink)])
+        appended, self.link.appended = self.link.appended, []
+        for record in appended:
+            assert record.connection_id == PlayedConnection.id
+            if self.result.error is None:
+                self.world.append(record.key, record.value, record.headers)
+            record.done(self.result)
+
+    def change_coordinator(self):
+        services = Services()
+        self.relay = Relay(services, TOPICS.of_attachments(1), self.world, None)
+        self.link.change_coordinator(services)
+
+    def open(self, receive_maximum=10, client_id="c"):
+        self.client = PlayedConnection(client_id, receive_maximum)
+        self.local.add(self.client, "a", Subscription(2))
+        self.devices.open(self.client)
+
+    async def connect(self, sent=(), **options):
+        self.open(**options)
+        self.devices.attach(self.client, sent)
+        await self.world.run()
+
+    async def disconnect(self):
+        settled = asyncio.Event()
+        sent = self.devices.detach(self.client, settled.set)
+        await self.world.run()
+        assert settled.is_set()
+        return sent
+
+    def answer(self, *packets):
+        for event in self.client.answer(*packets):
+            handle = self.devices.completed if isinstance(event, DeliveryCompleted) else self.devices.received
+            handle(self.client, event)
+
+    async def next(self):
+        await self.world.run()
+        return self.client.packets()
+
+    def acknowledge(self, packets):
+        """Answer as a client would; returns the payloads."""
+        for packet in packets:
+            kind = (PubAck, PubRec)[packet.qos - 1] if isinstance(packet, Publish) else PubComp
+            self.answer(kind(packet.packet_id))
+        return [packet.payload for packet in packets if isinstance(packet, Publish)]
+
+    async def drain(self):
+        payloads = []
+        while packets := self.client.packets() or await self.next():
+            payloads += self.acknowledge(packets)
+        return payloads

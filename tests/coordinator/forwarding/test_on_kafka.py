@@ -1,0 +1,57 @@
+"""Forwarding between whole nodes on a real Kafka; the test stands in for the router."""
+
+import asyncio
+from contextlib import AsyncExitStack, closing
+from itertools import count
+
+import pytest
+
+from contracts.partitioner import partition_of
+from contracts.persisted_log import PartitionBatch, Position, Repeats
+from kafkaio.clients import new_admin, new_producer
+from kafkaio.errors import OffsetsRewoundError
+from stores import open_store
+from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
+from tests.edge.gateway.delivery.devices.client import message_headers
+
+pytestmark = pytest.mark.live
+
+CLIENTS = list({partition_of(b"device%d" % n, 4): f"device{n}" for n in range(50)}.values())
+"""One in each partition."""
+
+
+@pytest.mark.system
+async def test_an_edge_outlasts_a_rebalance_and_the_deletion_of_its_downlink(cluster, start):
+    producer, admin, sources = new_producer(cluster.kafka), new_admin(cluster.kafka), count(1_000_000)
+    await start("gw1")
+    _, edge = await start("edge1", role="edge", max_queued=50)
+
+    async def deliver(clients):
+        numbers = [next(sources) for _ in range(300)]
+        for number in numbers:
+            for name in CLIENTS:
+                producer.produce(
+                    cluster.topics.persisted, b"%d" % number, name, headers=message_headers((0, number))
+                )
+        assert not producer.flush(60)
+        assert await asyncio.gather(*(client.take(300) for client in clients)) == [numbers] * 4
+
+    async with AsyncExitStack() as stack:
+        clients = [await stack.enter_async_context(session(edge, name)) for name in CLIENTS]
+        await asyncio.gather(*(client.subscribe() for client in clients))
+        await deliver(clients)
+        _, second = await start("gw2")
+        await deliver(clients)
+        [deletion] = admin.delete_topics([cluster.topics.persisted_downlink("edge1")]).values()
+        await asyncio.wrap_future(deletion)
+        await deliver(clients)
+        await asyncio.gather(*(client.leave() for client in clients))
+        await deliver([await stack.enter_async_context(session(second, name)) for name in CLIENTS])
+
+
+async def test_a_store_that_is_ahead_of_the_log_is_rejected(start, tmp_path):
+    url = f"sqlite:///{tmp_path}/ahead.db"
+    with closing(open_store(url)) as store:
+        store.write(0, PartitionBatch(None, Position(3, Repeats().to_json()), {}))
+    with pytest.raises(OffsetsRewoundError, match="empty the store"):
+        await start("gw1", persistence_store=url)
