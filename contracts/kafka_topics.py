@@ -82,7 +82,7 @@ class KafkaTopics:
 
     @property
     def subscriptions(self) -> str:
-        """Who wants what: compacted, the router's static side."""
+        """All subscriptions: compacted, the router's static side."""
         return f"{self.prefix}.client.subscriptions"
 
     def downlink(self, node: str) -> str:
@@ -97,7 +97,7 @@ class KafkaTopics:
 
     @property
     def persisted(self) -> str:
-        """Messages for persistent clients, and what became of them: one log, from which each gateway delivers."""
+        """Messages for persistent DEVICEs and their acknowledgements; each partition has one forwarder."""
         return f"{self.prefix}.msg.persisted"
 
     def persisted_downlink(self, node: str) -> str:
@@ -137,7 +137,7 @@ class KafkaTopics:
 
     @property
     def retained(self) -> str:
-        """The last retained message of each topic: compacted, read whole by every gateway."""
+        """The last retained message of each topic: compacted, read whole by every coordinator."""
         return f"{self.prefix}.msg.retained"
 
     @property
@@ -152,14 +152,13 @@ class KafkaTopics:
 
     @property
     def delayed(self) -> str:
-        """Messages that are to be published later: compacted; each partition has one timekeeper, who publishes them."""
+        """Delayed messages: compacted; each partition has one scheduler."""
         return f"{self.prefix}.msg.delayed"
 
     def share_downlink(self, node: str) -> str:
-        """Messages for members of share groups at one gateway.
+        """Messages for one node's share group members.
 
-        Apart from `downlink`, because dispatchers write it in transactions: when one dies, what stands behind its open
-        transaction is held back for a while, and that must be nobody else's.
+        Separate from `downlink`, so that a dead dispatcher's open transaction delays no other messages.
         """
         validate_node(node)
         return f"{self.prefix}.msg.downlink.shared.{node}"
@@ -185,7 +184,7 @@ class KafkaTopics:
         return f"{self.prefix}.client.disconnect.{node}"
 
     def application(self, client_id: str) -> str:
-        """What comes for one persistent APPLICATION at QoS 1 and 2."""
+        """One persistent APPLICATION's messages at QoS 1 and 2."""
         return self.application_prefix + application_suffix(client_id)
 
     @property
@@ -194,7 +193,7 @@ class KafkaTopics:
         return f"{self.prefix}.msg.app."
 
     def application_share(self, filter: str) -> str:
-        """The entity of a filter (without share prefix): what comes for the share groups of APPLICATIONs on it."""
+        """The shared-subscription topic of a filter (without share prefix), for groups of APPLICATIONs."""
         return self.application_share_prefix + share_target(filter)
 
     @property
@@ -209,27 +208,27 @@ class KafkaTopics:
 
     @property
     def command_answers(self) -> str:
-        """What became of administrators' commands: read from its end by every process of the administration."""
+        """The results of administrators' commands."""
         return f"{self.prefix}.sys.admin.response"
 
     @property
     def historical(self) -> str:
-        """What each gateway has counted, at a steady interval."""
+        """Each node's counters, at a fixed interval."""
         return f"{self.prefix}.sys.historical.data"
 
     @property
     def traces(self) -> str:
-        """Which clients and topics are to be traced, for how long: read by every gateway."""
+        """The active traces, read by every coordinator."""
         return f"{self.prefix}.sys.trace"
 
     @property
     def trace_steps(self) -> str:
-        """What gateways have seen of messages that are traced."""
+        """The steps of traced messages."""
         return f"{self.prefix}.sys.trace.steps"
 
     @property
     def states(self) -> str:
-        """What each gateway and the router say of themselves, every few seconds: compacted."""
+        """Periodic status reports of the nodes and the router: compacted."""
         return f"{self.prefix}.sys.state"
 
     def shared(
@@ -348,7 +347,7 @@ class KafkaTopics:
         return KafkaTopic(self.command_answers, 1, {"retention.ms": str(_HOUR_MS)})
 
     def of_application(self, client_id: str, properties: Mapping[str, str] | None = None) -> KafkaTopic:
-        """The topic of one APPLICATION; the gateway where its session begins creates it.
+        """The topic of one APPLICATION; a coordinator creates it when the session begins.
 
         Args:
             client_id: Whose.
@@ -360,7 +359,7 @@ class KafkaTopics:
     def of_application_share(
         self, filter: str, partitions: int = 4, properties: Mapping[str, str] | None = None
     ) -> KafkaTopic:
-        """The entity of a filter; whoever operates the cluster creates it, before anybody can subscribe.
+        """A filter's shared-subscription topic, which an operator creates before clients subscribe.
 
         Args:
             filter: Without share prefix.

@@ -1,4 +1,4 @@
-"""RetriedBatches: work done for all who wait at once, and again where Kafka or the store did not answer."""
+"""Processes waiting items in batches, and retries a batch that fails."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.1, 5.0  # seconds between attempts while something does not answer
+_FIRST_PAUSE, _LONGEST_PAUSE = 0.1, 5.0  # seconds between attempts
 
 log = logging.getLogger(__name__)
 
@@ -15,7 +15,7 @@ Item = TypeVar("Item")
 
 
 class RetriedBatches(Generic[Item]):
-    """Those who come while a round is under way are in the next."""
+    """Items that arrive during a batch join the next one."""
 
     def __init__(
         self,
@@ -25,15 +25,15 @@ class RetriedBatches(Generic[Item]):
         what: str,
         most: int | None = None,
     ) -> None:
-        """Prepare to work.
+        """Prepare the queue.
 
         Args:
-            work: Does one round.
-            is_wanted: Whether somebody still waits; asked before each round.
-            failures: What `work` raises when it is to be tried again.
-            what: What cannot be read meanwhile, for the log; with `%d` for how many wait.
-            most: How many are in one round at most; None for all.
-        """
+            work: Processes one batch.
+            is_wanted: Filters the items before each attempt.
+            failures: The exceptions that cause a retry.
+            what: What is being read, for the log; `%d` is the number of items.
+            most: The largest batch; None for no limit.
+"""
         self._work = work
         self._is_wanted = is_wanted
         self._failures = failures
@@ -43,26 +43,26 @@ class RetriedBatches(Generic[Item]):
         self._task: asyncio.Task[None] | None = None
 
     def add(self, item: Item) -> None:
-        """Somebody waits."""
+        """Queue an item."""
         self._waiting.append(item)
         if self._task is None or self._task.done():
             self._task = asyncio.get_running_loop().create_task(self._run())
 
     def stop(self) -> None:
-        """Give up what is under way."""
+        """Cancel the current batch."""
         if self._task is not None:
             self._task.cancel()
 
     async def _run(self) -> None:
         pause = _FIRST_PAUSE
         while self._waiting:
-            round = [item for item in self._waiting[: self._most] if self._is_wanted(item)]
+            batch = [item for item in self._waiting[: self._most] if self._is_wanted(item)]
             del self._waiting[: self._most]
             try:
-                await self._work(round)
+                await self._work(batch)
                 pause = _FIRST_PAUSE
             except self._failures as error:
-                log.warning(f"{self._what} cannot be read yet: %s", len(round), error)
-                self._waiting += round
+                log.warning(f"Cannot read {self._what}; retrying: %s", len(batch), error)
+                self._waiting += batch
                 await asyncio.sleep(pause)
                 pause = min(2 * pause, _LONGEST_PAUSE)

@@ -10,13 +10,7 @@ from edge.mqtt.properties import Properties
 
 
 def outgoing_message(record: PublishRecord, now: float, tag: object = None) -> OutgoingMessage:
-    """What to send of a record.
-
-    Args:
-        record: The message.
-        now: The event loop's time in seconds, on which the message's end is told to the core.
-        tag: Comes back with the events of its delivery.
-    """
+    """Convert a record. `now` is the event loop's time; `tag` comes back with the delivery's events."""
     properties = record.properties
     if properties is NO_PROPERTIES:
         return OutgoingMessage(record.topic, record.payload, tag=tag)
@@ -25,7 +19,7 @@ def outgoing_message(record: PublishRecord, now: float, tag: object = None) -> O
         # The publisher's gateway stamped it with wall-clock time; deadlines here run on the loop's clock.
         today = time.time()
         published_at = (properties.published_at_ms or 0) / 1_000 or today
-        # A clock that goes before ours must not prolong a message's life.
+        # A publisher's clock that is ahead must not extend the expiry.
         expires_at = now + min(published_at - today, 0) + properties.message_expiry
     return OutgoingMessage(
         record.topic, record.payload, _packet_properties(properties), expires_at=expires_at, tag=tag

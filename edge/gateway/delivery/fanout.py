@@ -1,8 +1,7 @@
-"""Fan-out: from one routed record to all local clients that hold its filter.
+"""Delivers each routed record to the local clients that hold its filter.
 
-Repeats of a restarted router are dropped here (I4), and who holds several filters that match gets one copy. A record
-that can't be read is counted and skipped; a client that does not keep up costs bounded memory and nobody else's time
-(I10).
+It drops the router's duplicates (I4) and merges a client's overlapping filters into one copy. An invalid record is
+counted and skipped, and a slow client costs bounded memory (I10).
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ log = logging.getLogger(__name__)
 
 
 class Fanout:
-    """Takes batches of the node's downlink."""
+    """Consumes the node's basic and shared downlinks."""
 
     def __init__(
         self,
@@ -85,10 +84,10 @@ class Fanout:
                 tracer.taking(message)
             try:
                 self._take(message.value(), record_headers(message))
-            except (RecordError, LocalProtocolError) as error:  # or no MQTT packet can be made of it
+            except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
                 self._counters.poison_records += 1
                 log.warning(
-                    "downlink record %s:%s is skipped: %s",
+                    "Skipping downlink record %s:%s: %s",
                     message.partition(),
                     message.offset(),
                     error,
@@ -123,7 +122,7 @@ class Fanout:
             route.partition, route.offset, route.filter, route.topic, record.retain, holders
         )
         if several := self._overlaps.take(route):
-            self._deliver_to_some_once(holders, several, route, record, outgoing)
+            self._deliver_overlapping(holders, several, route, record, outgoing)
         else:
             partition, offset = route.partition, route.offset
             for connection, subscription in holders.items():
@@ -131,7 +130,7 @@ class Fanout:
                     self._deliver(connection, subscription, record, outgoing, ())
         self._order.delivered(route.partition, route.offset)
 
-    def _deliver_to_some_once(
+    def _deliver_overlapping(
         self,
         holders: Mapping[Connection, Subscription],
         several: dict[str, Sequence[Subscription]],
@@ -139,7 +138,7 @@ class Fanout:
         record: PublishRecord,
         outgoing: OutgoingMessage,
     ) -> None:
-        """As some of them hold more filters that match."""
+        """Deliver where some holders have several matching filters."""
         for connection, subscription in holders.items():
             client_id = connection.client_id
             matching = several.get(client_id)
@@ -147,7 +146,7 @@ class Fanout:
                 if not subscription.is_newer_than(route.partition, route.offset):
                     self._deliver(connection, subscription, record, outgoing, ())
             elif matching:
-                several[client_id] = ()  # the records for its other filters bring it nothing
+                several[client_id] = ()  # skip it in the records of its other filters
                 is_own = client_id == record.client_id
                 one = together(matching, route.partition, route.offset, is_own=is_own)
                 if one is not None:
@@ -163,7 +162,7 @@ class Fanout:
         if (
             connection is not None
             and subscription is not None
-            # One that was chosen without a lasting session, and has come back with one, gets it by that.
+            # A member that has since reconnected with a persistent session is served from the log.
             and not (connection.is_kept and min(record.qos, subscription.qos))
         ):
             message = outgoing_message(record, self._loop.time(), shared)
@@ -181,12 +180,12 @@ class Fanout:
         outgoing: OutgoingMessage,
         ids: tuple[int, ...],
     ) -> None:
-        """Give a client its copy; `ids` are further identifiers than the subscription's own."""
+        """Send one client its copy; `ids` are the identifiers of its other matching subscriptions."""
         if subscription.no_local and connection.client_id == record.client_id:
             return  # [MQTT-3.8.3-3]
         qos = min(record.qos, subscription.qos)
         if qos and connection.is_kept:
-            return  # It comes by the persisted log.
+            return  # the session's log delivers it
         if not qos and connection.is_slow:
             self._counters.dropped_slow += 1
             if self._tracer is not None:
@@ -213,10 +212,10 @@ class Fanout:
         elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
             self._counters.dropped_expired += 1
         elif outcome is DeliveryOutcome.DROPPED_QUEUE_FULL:
-            # A gap would break the session's promise silently; the session ends with its connection, so end it.
+            # Dropping it would break the QoS guarantee silently, so end the session.
             self._counters.disconnected_slow += 1
             log.warning(
-                "client %s is disconnected: too many messages wait for it",
+                "Disconnecting client %s: its message queue is full",
                 connection.client_id,
                 extra={"client": connection.client_id},
             )

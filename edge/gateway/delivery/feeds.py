@@ -1,4 +1,4 @@
-"""Which feed serves which connection, and what is told to it; whoever makes the feeds begins and ends them."""
+"""Dispatches a connection's delivery events to its feed."""
 
 from __future__ import annotations
 
@@ -8,39 +8,39 @@ from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 
 
-class Fed(Protocol):
-    """What delivers to one client whose session outlives its connection."""
+class SessionFeed(Protocol):
+    """Delivers to one connection of a persistent session."""
 
     def completed(self, event: DeliveryCompleted) -> None:
-        """A delivery is over."""
+        """Handle the end of a delivery."""
 
     def received(self, event: DeliveryReceived) -> None:
-        """PUBREC came."""
+        """Handle PUBREC."""
 
     def pump(self) -> None:
-        """Its client may be sent more."""
+        """Send as much as the window allows."""
 
 
-FeedT = TypeVar("FeedT", bound=Fed)
+FeedT = TypeVar("FeedT", bound=SessionFeed)
 
 
 class Feeds(Generic[FeedT]):
-    """The feeds of one kind."""
+    """The feeds of one client type."""
 
     def __init__(self) -> None:
         self._feeds: dict[Connection, FeedT] = {}
 
     def completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """A delivery is over, whether one of a feed or not."""
+        """Handle the end of any delivery."""
         if (feed := self._feeds.get(connection)) is not None:
             feed.completed(event)
 
     def received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """PUBREC came for a delivery of a feed."""
+        """Handle PUBREC."""
         if (feed := self._feeds.get(connection)) is not None:
             feed.received(event)
 
     def pump(self, connection: Connection) -> None:
-        """A client may be sent more."""
+        """Send as much as the window allows."""
         if (feed := self._feeds.get(connection)) is not None:
             feed.pump()

@@ -1,6 +1,6 @@
 """Keeps a topic's retained and live messages from going backwards on one connection of a persistent session (I9).
 
-The gateway appends copies of retained messages to the session's log and the router appends live messages, so either
+A coordinator appends copies of retained messages to the session's log and the router appends live messages, so either
 can overtake the other. No I/O; only the most recent topics are remembered.
 """
 

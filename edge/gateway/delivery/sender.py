@@ -1,8 +1,4 @@
-"""Sends what is kept for one client elsewhere, under the packet ids that the messages' offsets give.
-
-It knows neither where messages come from nor where acknowledgements go: whoever feeds a client asks it, message by
-message, in order.
-"""
+"""Sends a persistent session's messages, with packet ids derived from their offsets."""
 
 from __future__ import annotations
 
@@ -29,11 +25,11 @@ log = logging.getLogger(__name__)
 
 _UNSUBSCRIBED = Subscription(2)
 """For a filter that the client has unsubscribed from since."""
-_UNKNOWN = "-"  # stands for the topic of a message of which nothing is left but that it was received
+_UNKNOWN = "-"  # placeholder topic when only PUBREL remains to be sent
 
 
 class Sender:
-    """To one connection of a session that outlives it."""
+    """For one connection. Its feed calls it in offset order."""
 
     def __init__(
         self,
@@ -47,9 +43,9 @@ class Sender:
 
         Args:
             connection: The client.
-            log_name: What the messages' offsets are offsets of, for logs.
+            log_name: The Kafka topic of the messages, for log lines.
             counters: The gateway's.
-            find: Looks up by which of the client's subscriptions it gets a message.
+            find: Looks up the client's subscriptions that match a message.
             resumption: The subscriptions for messages queued before this connection; None for the current ones.
         """
         self.connection = connection
@@ -63,45 +59,44 @@ class Sender:
 
     @property
     def window(self) -> int:
-        """How many may be under way at once."""
+        """The most messages in flight."""
         return self.connection.core.limits.maximum_in_flight
 
     def can_send(self, offset: int) -> bool:
-        """Whether the window has room, and nothing under way has the packet id of the message at this offset."""
+        """Whether the window has room and this offset's packet id is free."""
         return self.connection.core.can_deliver_as(packet_id(offset))
 
     def release(self, offset: int) -> None:
-        """Go on with a message whose PUBREC came on an earlier connection; ask `can_send` first."""
+        """Send PUBREL for a PUBREC of an earlier connection; check `can_send` first."""
         self.connection.core.resume_release(packet_id(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
     def send_pubrel(self, packet_id: int) -> None:
-        """Send PUBREL: that PUBREC came can get lost no more (I5)."""
+        """Send PUBREL, once the PUBREC is durable (I5)."""
         self.connection.core.release_delivery(packet_id)
         self.connection.changed()
 
     def send(self, message: Message, *, dup: bool, was_sent: bool = False) -> bool:
-        """Send a message; ask `can_send` first.
+        """Send a message; check `can_send` first.
 
         Args:
             message: The message.
             dup: Whether it may have been sent before.
-            was_sent: Whether it certainly was, and not acknowledged. Then it is sent again, whatever the client has
-                unsubscribed from or subscribed to anew since [MQTT-3.10.4-3].
+            was_sent: Whether it certainly was. It is then resent even if the client has unsubscribed [MQTT-3.10.4-3].
 
         Returns:
-            Whether an answer of the client will come; if not, the message is done with.
+            False if it was dropped, so that no acknowledgement will follow.
         """
         try:
             outcome = self._try_to_send(message, dup, was_sent)
-        except (RecordError, LocalProtocolError) as error:  # or no MQTT packet can be made of it
+        except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
             self._counters.poison_records += 1
-            place = f"{message.source_partition}:{message.source_offset}"
+            source = f"{message.source_partition}:{message.source_offset}"
             log.warning(
-                "record %s:%s is skipped: %s",
+                "Skipping record %s:%s: %s",
                 self._log_name,
                 message.offset,
                 error,
-                extra={"client": self.client_id, "topic": message.topic, "message_id": place},
+                extra={"client": self.client_id, "topic": message.topic, "message_id": source},
             )
             return False
         if self.connection.tracer is not None and outcome is not None:
@@ -122,21 +117,21 @@ class Sender:
         if self._resumption is not None:
             matching = self._resumption.applicable(message.offset, matching)
         if not matching and is_group(message.filter):
-            # It would be lost to its group if it were dropped here: that has left it to us.
+            # No other member of the group will get it.
             matching = {message.filter: _UNSUBSCRIBED}
         if not matching and not was_sent:
             return None
         record = publish_record.decode(message.topic.encode(), message.value, message.headers)
         is_own = record.client_id == self.client_id
-        place = message.source_partition, message.source_offset
-        found = together(matching.values(), *place, is_own=is_own)
+        source = message.source_partition, message.source_offset
+        found = together(matching.values(), *source, is_own=is_own)
         if found is None and was_sent:
-            found = together((_UNSUBSCRIBED,), *place, is_own=False)
+            found = together((_UNSUBSCRIBED,), *source, is_own=False)
         if found is None:
             return None
         qos = min(record.qos, found.subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
-            return None  # That came by the node's downlink.
+            return None  # the basic downlink delivers it
         if not (dup or was_sent) and self._newest.is_behind(message, matching, retain=record.retain):
             return None
         now = self._loop.time()

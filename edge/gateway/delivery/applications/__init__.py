@@ -1,5 +1,5 @@
-"""Delivery to persistent APPLICATION clients, each from a Kafka topic of its own (docs/adr/0012).
+"""Delivery to persistent APPLICATIONs, each from its own Kafka topic (docs/adr/0012).
 
-`client_types` tells who is one, `topics` makes its Kafka topic and finds its end, `readers` reads many of them with few
-threads, `reading` knows how far an application is, `feed` delivers to one, `reporting` tells the owner how far it is.
+`readers` consumes the topics, `feed` sends one client's messages, `reading` tracks its progress, and `reporting` sends
+that to the session's owner.
 """

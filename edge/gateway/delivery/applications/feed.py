@@ -1,7 +1,6 @@
-"""One connected APPLICATION's messages: from its Kafka topic to its connection, as fast as it takes them.
+"""Sends one APPLICATION's messages in the order of its Kafka topic (I3, I6).
 
-What is read ahead is bounded: beyond that the reading is held. What had gathered before the client came may be given at
-a bounded rate; what comes behind that waits its turn, so the order is kept (I3, I6).
+Reading pauses while the queue is full. The backlog may be rate-limited; live messages then wait behind it.
 """
 
 from __future__ import annotations
@@ -37,24 +36,23 @@ class Start:
 
     progress: Progress
     replay_end: int
-    """What stands before this offset had gathered before the client came."""
+    """Records before this offset were queued while the client was offline."""
     sent: Collection[int] | None = ()
-    """Offsets that an earlier connection has sent already: they get DUP. None: nobody knows (its gateway died), so as
-    many as fit a window may have been."""
+    """The offsets that get DUP. If they are unknown (None), the first window does."""
 
 
 @dataclass(frozen=True)
 class Bounds:
-    """What may be read ahead, and how fast what had gathered is given."""
+    """The limits of the queue, and the rate of the backlog."""
 
     messages: int
     bytes: int
     replay_rate: float = 0.0
-    """Messages a second; 0 for any number."""
+    """Messages per second; 0 for no limit."""
 
 
 class ApplicationFeed:
-    """From the topic to one connection; made anew for each connection of a session."""
+    """From the topic to one connection."""
 
     def __init__(
         self,
@@ -71,14 +69,13 @@ class ApplicationFeed:
 
         Args:
             sender: To the client.
-            connection_id: The connection's name in the cluster.
+            connection_id: The connection's cluster-wide id.
             start: Where to begin.
-            bounds: Of what is read ahead.
-            counters: The gateway's.
-            see: Told of each place in `tbmq.msg.all` that comes: what the client subscribes to from then on is newer,
-                and changes nothing about a message that may have been sent already.
-            reporting: Where to tell how far it is.
-            hold: Holds the reading (true), or lets it go on.
+            bounds: The queue's limits.
+            counters: The node's.
+            see: Receives each source partition and offset, so that later subscriptions start after them.
+            reporting: Receives the progress.
+            hold: Pauses (True) or resumes reading.
         """
         self.client_id = sender.client_id
         self.connection_id = connection_id
@@ -95,9 +92,7 @@ class ApplicationFeed:
         self._bytes = 0
         self._in_flight: set[int] = set()
         self._sent_before = set(start.sent or ())
-        self._is_guessed = (
-            start.sent is None
-        )  # whether `_repeated` is what may have been sent, and not what was
+        self._is_guessed = start.sent is None
         self._unknown = sender.window if start.sent is None else 0
         self._replay_end = start.replay_end
         self._pace = Pace(bounds.replay_rate, self._loop.time())
@@ -105,23 +100,23 @@ class ApplicationFeed:
         self._is_held = False
         self._is_over = False
 
-    # what comes
+    # from Kafka
 
     def take(self, record: KafkaMessage) -> None:
-        """The next record of the topic; `pump` when there are no more for now."""
+        """Queue the next record; call `pump` after the batch."""
         if self._is_over:
             return
         _, offset = position_of(record)
         headers = record_headers(record)
         if probe_record.is_answer(headers):
-            self.reading.skip(offset)  # The router asks itself how far it has written.
+            self.reading.skip(offset)  # one of the router's progress markers
             return
         try:
             route = decode_route(headers)
         except RecordError as error:
             self._counters.poison_records += 1
             log.warning(
-                "record %s of the topic of %r is skipped: %s",
+                "Skipping record %s in the topic of %r: %s",
                 offset,
                 self.client_id[:80],
                 error,
@@ -129,7 +124,7 @@ class ApplicationFeed:
             )
             self.reading.skip(offset)
             return
-        if not is_of_dispatcher(route.partition):  # those have a number space of their own
+        if not is_of_dispatcher(route.partition):  # dispatchers number their records separately
             self._see(route.partition, route.offset)
         tracer = self._sender.connection.tracer
         repeats = self.reading.repeated
@@ -154,7 +149,7 @@ class ApplicationFeed:
             self._bytes += len(value)
         self._counters.repeated_records += self.reading.repeated - repeats
 
-    # what goes
+    # to the client
 
     def pump(self) -> None:
         """Send what the window has room for, in order."""
@@ -188,7 +183,7 @@ class ApplicationFeed:
         self.pump()
 
     def _balance(self) -> None:
-        """Hold the reading, or let it go on: full is full, and half empty is empty."""
+        """Pause reading when the queue is full, and resume when it is half empty."""
         share = 0.5 if self._is_held else 1.0
         is_full = (
             len(self._unsent) >= share * self._bounds.messages or self._bytes > share * self._bounds.bytes
@@ -197,26 +192,26 @@ class ApplicationFeed:
             self._is_held = is_full
             self._hold(is_full)
 
-    # what the client says
+    # from the client
 
     def end(self) -> list[int]:
-        """The connection is over; returns the offsets that were sent, by it or before, and not acknowledged."""
+        """Stop. Returns the unacknowledged offsets that this or an earlier connection has sent."""
         self._is_over = True
         if self._timer:
             self._timer.cancel()
-        # What may have been sent before and was not read again yet is not known by offset.
+        # Records that may have been sent earlier, but have not been read again yet.
         unknown = range(self.reading.position, self.reading.position + self._unknown)
         return sorted({*self._in_flight, *self._sent_before, *unknown})
 
     def completed(self, event: DeliveryCompleted) -> None:
-        """A delivery is over."""
+        """Handle PUBACK, PUBCOMP or a negative PUBREC."""
         offset = event.message.tag
         if isinstance(offset, int):
             self._done(offset)
             self.pump()
 
     def received(self, event: DeliveryReceived) -> None:
-        """PUBREC came: note it, then PUBREL (I5)."""
+        """Log PUBREC, then send PUBREL (I5)."""
         offset = event.message.tag
         if not isinstance(offset, int):
             return

@@ -1,27 +1,20 @@
-"""Pacing: no more than so many a second, whatever the clock's grain. Pure: who asks tells the time."""
+"""Limits a rate independently of the timers' resolution. No I/O."""
 
 from __future__ import annotations
 
-_GRAIN = (
-    0.05  # seconds; what was not used of so much time may be caught up with, as timers are late by some of it
-)
+_GRAIN = 0.05  # seconds of unused allowance that carry over, because timers fire late
 
 
 class Pace:
-    """How fast one application is given what had gathered for it."""
+    """The rate of one APPLICATION's backlog."""
 
     def __init__(self, rate: float, now: float) -> None:
-        """Begin.
-
-        Args:
-            rate: Messages a second; 0 for any number.
-            now: The time in seconds.
-        """
+        """Args: `rate` is in messages per second, 0 for no limit."""
         self._interval = 1.0 / rate if rate else 0.0
         self._next_at = now
 
     def wait(self, now: float) -> float:
-        """Take one more message: 0 if it may go now, else the seconds after which to ask again."""
+        """0 if a message may be sent now, which counts it; otherwise the seconds to wait."""
         if self._next_at > now:
             return self._next_at - now
         if self._interval:

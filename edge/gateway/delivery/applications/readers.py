@@ -1,4 +1,4 @@
-"""Readers for any number of applications: each has some hundreds of them, and there are as many as it takes."""
+"""Reads any number of APPLICATIONs' topics, several hundred per consumer."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ _DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
 
 
 class Taker(Protocol):
-    """Who wants a topic's records."""
+    """Receives a topic's records."""
 
     def take(self, record: Message) -> None:
         """The next record, in the order of the topic."""
 
     def pump(self) -> None:
-        """There are no more for now."""
+        """The batch has ended."""
 
 
 @dataclass(slots=True)
@@ -48,7 +48,7 @@ class _Entry:
 
 
 class Readers:
-    """Topic → who reads it, and for whom."""
+    """Assigns each topic to the least loaded reader."""
 
     def __init__(
         self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
@@ -64,7 +64,7 @@ class Readers:
         return len(self._loads)
 
     def begin(self, topic: str, offset: int, taker: Taker) -> None:
-        """Read a topic from an offset on, for a taker; nobody else may be reading it."""
+        """Read a topic from an offset. A topic has one taker at a time."""
         reader = min(self._loads, key=self._loads.__getitem__, default=None)
         if reader is None or self._loads[reader] >= self._topics_per_reader:
             reader = self._start_reader(len(self._loads) + 1)
@@ -75,13 +75,13 @@ class Readers:
         )
 
     def hold(self, topic: str, is_held: bool) -> None:
-        """Hold the reading of a topic, or let it go on; what was read already still comes."""
+        """Pause or resume a topic; records that were already polled still arrive."""
         entry = self._entries.get(topic)
         if entry is not None:
             entry.reader.change(Change.PAUSE if is_held else Change.RESUME, TopicPartition(topic, 0))
 
     def end(self, topic: str) -> None:
-        """Read a topic no more."""
+        """Stop reading a topic."""
         entry = self._entries.pop(topic)
         entry.reader.change(Change.REMOVE, TopicPartition(topic, 0))
         self._loads[entry.reader] -= 1

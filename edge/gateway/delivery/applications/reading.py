@@ -1,14 +1,11 @@
-"""How far one application is in its Kafka topic: what came, what of it is done with, and where the next begins. Pure.
+"""One APPLICATION's progress in its Kafka topic. No I/O.
 
-Offsets are in one of these states:
+    below the floor      complete
+    floor … position     read: in flight, complete, or skipped (duplicates and markers)
+    from position on     not read yet, though some may be known to be complete or received
 
-    below the floor      done with, all of them
-    floor … position     taken: under way, done with, or nobody's (repeats, markers, what transactions leave)
-    from position on     not read yet; of some it is known already that they are done with, or were received
-
-The floor follows the first that is under way. The state of repeats is kept twice: as of the position, to judge what
-comes, and as of the floor, for whoever reads again from there. So it is the same message that counts as the first one,
-however often a stretch is read.
+The floor is the first incomplete offset. Deduplication state is kept both at the position and at the floor, so a
+connection that reads again from the floor finds the same duplicates.
 """
 
 from __future__ import annotations
@@ -20,7 +17,7 @@ from contracts.application_progress import Progress, offsets_of, ranges_of
 from contracts.persisted_log import Repeats
 from contracts.routed_record import Route
 
-_NOBODY = ""  # a topic has one reader, so repeats need not be told apart by client
+_NO_CLIENT = ""  # a topic has one client, so deduplication needs no client id
 
 
 class Verdict(Enum):
@@ -29,43 +26,43 @@ class Verdict(Enum):
     NEW = auto()
     """Send it."""
     RECEIVED = auto()
-    """Its PUBREC has come: send PUBREL, which needs no more than its offset."""
+    """Only PUBREL remains to be sent."""
     NOTHING = auto()
-    """It is done with, or a repeat."""
+    """It is complete, or a duplicate."""
 
 
 class Reading:
-    """One application's place; made anew for each of its connections."""
+    """The progress during one connection."""
 
     def __init__(self, progress: Progress) -> None:
         self.position = progress.floor
-        """Everything before this offset has been taken."""
+        """Everything before this offset has been read."""
         self.repeated = 0
-        """How many repeats there were."""
+        """The number of duplicates."""
         self._ahead = Repeats.from_json(progress.marks)
         self._behind = Repeats.from_json(progress.marks)
         self._marks: str | None = progress.marks
         self._received = set(progress.received)
         self._done = set(offsets_of(progress.acked))
         self._window: deque[tuple[int, Route]] = deque()
-        """What was taken and is no repeat, from the floor on."""
+        """The messages read since the floor, without duplicates."""
 
     @property
     def floor(self) -> int:
-        """Everything before this offset is done with."""
+        """Everything before this offset is complete."""
         return self._window[0][0] if self._window else self.position
 
     @property
     def received_offsets(self) -> list[int]:
-        """What waits for PUBCOMP, ascending."""
+        """The offsets that await PUBCOMP, ascending."""
         return sorted(self._received)
 
     def take(self, offset: int, route: Route) -> Verdict:
-        """The next message; one before `position` was taken before."""
+        """Classify the next message. One before `position` is ignored."""
         if offset < self.position:
             return Verdict.NOTHING
         self.position = offset + 1
-        if self._ahead.is_repeat(route.partition, route.offset, _NOBODY, route.filter):
+        if self._ahead.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter):
             self.repeated += 1
             return Verdict.NOTHING
         self._window.append((offset, route))
@@ -75,25 +72,25 @@ class Reading:
         return Verdict.RECEIVED if offset in self._received else Verdict.NEW
 
     def skip(self, offset: int) -> None:
-        """The next record, which is no message."""
+        """Skip a record that is not a message."""
         self.position = max(self.position, offset + 1)
 
     def received(self, offset: int) -> None:
-        """PUBREC came."""
+        """Record a PUBREC."""
         self._received.add(offset)
 
     def done(self, offset: int) -> None:
-        """PUBACK or PUBCOMP came, or it is not to be sent. It may not have been read again yet."""
+        """A message was acknowledged or dropped. It may not have been read again yet."""
         self._received.discard(offset)
         self._done.add(offset)
         self._advance()
 
     def progress(self) -> Progress:
-        """What whoever goes on needs to know."""
+        """The state for the next connection."""
         if self._marks is None:
             self._marks = self._behind.to_json()
         floor = self.floor
-        if self._done and min(self._done) < floor:  # what retention took was never read again
+        if self._done and min(self._done) < floor:  # deleted by retention, so never read again
             self._done = {offset for offset in self._done if offset >= floor}
         return Progress(floor, self._marks, ranges_of(sorted(self._done)), tuple(self.received_offsets))
 
@@ -102,5 +99,5 @@ class Reading:
         while window and window[0][0] in self._done:
             offset, route = window.popleft()
             self._done.discard(offset)
-            self._behind.is_repeat(route.partition, route.offset, _NOBODY, route.filter)
+            self._behind.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter)
             self._marks = None

@@ -1,8 +1,6 @@
-"""Tells the owners of sessions how far applications are.
+"""Reports APPLICATIONs' progress to their session owners. Each report replaces the previous one.
 
-That PUBREC came is told at once, since PUBREL waits for it. What was acknowledged gathers for a while: if it gets lost
-with the gateway, the client is asked once more. Each event says all there is to say, so a later one replaces those
-before it; the owner applies a connection's last one before anything of the next.
+PUBREC is reported at once, because PUBREL waits for it. Acknowledgements are batched.
 """
 
 from __future__ import annotations
@@ -16,14 +14,13 @@ from contracts.session_event import ApplicationProgress, SessionEvent
 from edge.gateway.delivery.applications.reading import Reading
 
 INTERVAL = 0.1
-"""Seconds for which acknowledgements gather; what a crash of the gateway makes come again, with DUP."""
+"""Seconds between reports; after a crash, the messages of this period are resent with DUP."""
 AT_MOST = 500
-"""Acknowledgements of one application that gather, and applications that are told of in one interval: the rest wait
-for the next, so that ten thousand busy ones cost the owners no more than a few thousand events a second."""
+"""The most acknowledgements per report, and the most clients per interval, which bounds the owners' load."""
 
 
 class Reported(Protocol):
-    """Whose progress is told."""
+    """A feed whose progress is reported."""
 
     client_id: str
     connection_id: str
@@ -31,50 +28,50 @@ class Reported(Protocol):
 
 
 class Reporting:
-    """For all applications of this gateway."""
+    """For all APPLICATIONs of this node."""
 
     def __init__(self, send: Callable[[str, SessionEvent, Done | None], None]) -> None:
-        """Args: `tell` appends a session's event for its owner; in the order of the calls for each client."""
+        """Args: `send` appends a session event, in order for each client."""
         self._send = send
         self._loop = asyncio.get_running_loop()
-        self._gathered: dict[Reported, int] = {}
-        self._noted: dict[Reported, list[Callable[[], None]]] = {}
+        self._completed: dict[Reported, int] = {}
+        self._received: dict[Reported, list[Callable[[], None]]] = {}
         self._timer: asyncio.TimerHandle | None = None
 
     def gather(self, feed: Reported) -> None:
-        """Something is done with."""
-        count = self._gathered.get(feed, 0) + 1
-        self._gathered[feed] = count
+        """A message is complete."""
+        count = self._completed.get(feed, 0) + 1
+        self._completed[feed] = count
         if count >= AT_MOST:
             self._report(feed)
         elif self._timer is None:
             self._timer = self._loop.call_later(INTERVAL, self._report_some)
 
     def note(self, feed: Reported, durable: Callable[[], None]) -> None:
-        """PUBREC came; `durable` is called when that can get lost no more."""
-        if not self._noted:
-            self._loop.call_soon(self._report_noted)
-        self._noted.setdefault(feed, []).append(durable)
+        """PUBREC arrived; `durable` is called when PUBREL may be sent."""
+        if not self._received:
+            self._loop.call_soon(self._report_received)
+        self._received.setdefault(feed, []).append(durable)
 
     def settle(self, feed: Reported) -> None:
-        """Its connection is over: tell what is left to tell."""
-        if feed in self._gathered or feed in self._noted:
+        """Send the final report of a connection."""
+        if feed in self._completed or feed in self._received:
             self._report(feed)
 
     def _report_some(self) -> None:
         self._timer = None
-        for feed in list(self._gathered)[:AT_MOST]:
+        for feed in list(self._completed)[:AT_MOST]:
             self._report(feed)
-        if self._gathered:
+        if self._completed:
             self._timer = self._loop.call_later(INTERVAL, self._report_some)
 
-    def _report_noted(self) -> None:
-        for feed in list(self._noted):
+    def _report_received(self) -> None:
+        for feed in list(self._received):
             self._report(feed)
 
     def _report(self, feed: Reported) -> None:
-        self._gathered.pop(feed, None)
-        waiting = self._noted.pop(feed, ())
+        self._completed.pop(feed, None)
+        waiting = self._received.pop(feed, ())
         progress = ApplicationProgress(feed.connection_id, feed.reading.progress())
 
         def durable(result: Result) -> None:
