@@ -8,6 +8,7 @@ from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
 from contracts.persisted_log import Backlog
 from contracts.persisted_record import Event, EventKind, Message
 
+_ENCODING_BYTES = 200  # per message: field and header names
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
 
 
@@ -98,7 +99,7 @@ class Attachment:
             self._bytes -= size
             self._byte_credit -= size
             self._message_credit -= 1
-            room -= size + 256  # typical headers
+            room -= size + _ENCODING_BYTES + sum([len(value or b"") for _, value in entry[0].headers])
         if messages:
             self._next_offset = max(self._next_offset, messages[-1][0].offset + 1)
         summary, self._summary = self._summary, None

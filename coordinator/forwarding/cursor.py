@@ -44,7 +44,7 @@ class Cursor:
         except RecordError as error:
             self._counters.poison_records += 1
             where = {"partition": self.partition, "offset": record.offset()}
-            log.warning("Skipping persisted record %s:%s: %s", *where.values(), error, extra=where)
+            log.warning("Persisted record %s:%s is skipped: %s", *where.values(), error, extra=where)
             return None
         if isinstance(found, Message) and self._repeats.is_repeat(
             found.source_partition, found.source_offset, found.client_id, found.filter

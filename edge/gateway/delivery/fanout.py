@@ -87,7 +87,7 @@ class Fanout:
             except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
                 self._counters.poison_records += 1
                 log.warning(
-                    "Skipping downlink record %s:%s: %s",
+                    "Downlink record %s:%s is skipped: %s",
                     message.partition(),
                     message.offset(),
                     error,

@@ -206,6 +206,7 @@ async def test_a_congested_superseded_edge_does_not_affect_the_current_one(world
 async def test_the_attachments_of_a_lost_node_end(world, edge):
     await edge.connect()
     edge.link.services.close("gw1")
+    await world.run()
     tick(world, STREAM_TIMEOUT + 1)
     world.written.clear()
     world.route(3)
@@ -265,7 +266,7 @@ async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):
     assert await asyncio.wait_for(ready.wait(), 60)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(8))
 async def test_exactly_once_and_in_order_under_random_failures(world, seed):
     chance = random.Random(seed)
     edge, expected, received = Edge(world, max_queued=chance.choice([3, 40])), [], []

@@ -9,8 +9,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
-from kafkaio import Kafka, KafkaError, Message, TopicPartition
+from edge.gateway.link.tuning import consumer_settings
+from kafkaio import KafkaError, Message, TopicPartition
 from kafkaio.batches import Batch
+from kafkaio.connection import KafkaConnection
 from kafkaio.reader import Change, LogReader
 
 log = logging.getLogger(__name__)
@@ -22,7 +24,6 @@ _FETCH_WAIT_MS = 100
 _LONGEST_FETCH_WAIT_MS = 1_000
 _REMOTE_SETTINGS = {  # an edge's link may be metered
     "fetch.wait.max.ms": _LONGEST_FETCH_WAIT_MS,
-    "topic.metadata.refresh.interval.ms": 30_000,
     "fetch.error.backoff.ms": 1_000,
 }
 _DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
@@ -51,9 +52,9 @@ class Readers:
     """Assigns each topic to the least loaded reader."""
 
     def __init__(
-        self, kafka: Kafka, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
+        self, kafka: KafkaConnection, topics_per_reader: int = TOPICS_PER_READER, *, is_remote: bool = False
     ) -> None:
-        self._overrides = _REMOTE_SETTINGS if is_remote else {}
+        self._overrides = consumer_settings(kafka) | _REMOTE_SETTINGS if is_remote else {}
         self._log_denial_at = 0.0
         self._kafka = kafka
         self._topics_per_reader = topics_per_reader

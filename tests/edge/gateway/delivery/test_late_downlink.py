@@ -20,8 +20,8 @@ async def test_nothing_is_skipped(cluster: Cluster, start: Starting, monkeypatch
     monkeypatch.setattr(
         LogReader,
         "start",
-        lambda reader, starts: (
-            late.append((reader, starts)) if reader._name == "downlink" else start_now(reader, starts)
+        lambda reader, starts=(): (
+            late.append((reader, starts)) if reader._name == "messages" else start_now(reader, starts)
         ),
     )
     _, gw1 = await start("gw1")

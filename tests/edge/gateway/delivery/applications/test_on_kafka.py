@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.live
 
 TOPIC = "a"
+SOURCE = 1_000_000  # beyond the end of `tbmq.msg.all`, where an edge's subscriptions start
 
 
 class Application:
@@ -85,7 +86,7 @@ class Router:
         """So many messages; returns their numbers."""
         numbers = list(range(self._next, self._next + count))
         for number in numbers:
-            headers: Any = message_headers((0, number), qos, TOPIC, TOPIC)
+            headers: Any = message_headers((0, SOURCE + number), qos, TOPIC, TOPIC)
             self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
         self._next += count
         assert self._producer.flush(30) == 0
@@ -93,16 +94,16 @@ class Router:
 
     def repeat(self, *numbers: int) -> None:
         for number in numbers:
-            headers: Any = message_headers((0, number), 1, TOPIC, TOPIC)
+            headers: Any = message_headers((0, SOURCE + number), 1, TOPIC, TOPIC)
             self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
         assert self._producer.flush(30) == 0
 
 
 @pytest.fixture
 async def two(start: Starting) -> tuple[MqttAddress, MqttAddress]:
-    """Two gateways."""
-    starting = (start(node, application_clients="app.*") for node in ("gw1", "gw2"))
-    (_, one), (_, other) = await asyncio.gather(*starting)
+    """A combined gateway and an edge."""
+    _, one = await start("gw1", application_clients="app.*")
+    _, other = await start("edge1", role="edge", application_clients="app.*")
     return one, other
 
 
