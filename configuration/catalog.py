@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from configuration.model import Section
-from configuration.sections import authentication, gateway, limits, listeners, shared
+from configuration.sections import authentication, gateway, limits, listeners, node, shared
 from configuration.sources import FILE_VARIABLE
 
 SECTIONS: tuple[type[Section], ...] = (
     shared.SharedSection,
-    gateway.GatewaySection,
+    node.NodeSection,
+    node.CoordinatorSection,
     gateway.EdgeSection,
     listeners.ListenerSection,
     listeners.TlsSection,

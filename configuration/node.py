@@ -1,16 +1,16 @@
-"""The validated settings that edges and coordinators have in common."""
+"""The validated settings that gateways and coordinators have in common."""
 
 from __future__ import annotations
 
 from pydantic import field_validator
 
-from configuration.sections.gateway import GatewaySection
+from configuration.sections.node import CoordinatorSection, NodeSection
 from configuration.sections.shared import SharedSection
 from contracts.kafka_topics import KafkaTopics, parse_topic_properties, validate_node
 from contracts.share_strategies import Strategies, parse_strategies, parse_strategy
 
 
-class NodeSettings(SharedSection, GatewaySection):
+class NodeSettings(SharedSection, NodeSection, CoordinatorSection):
     """A node's identity and its cluster."""
 
     kafka: str

@@ -1,7 +1,6 @@
-"""Which of those who could get a message gets it: a strategy for each share group, named as EMQX names them.
+"""Strategies for choosing the member of a share group that receives a message, under EMQX's names.
 
-A strategy knows no Kafka and no clock. What it remembers is no more than whose turn it is: when a transaction is rolled
-back, its messages are chosen for anew, and whoever takes over a group begins with nothing.
+Their state is not stored: after an aborted transaction or a takeover, the dispatcher chooses again.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ from contracts.topics import parse_share
 
 
 class StrategyName(StrEnum):
-    """What there is to choose from."""
+    """The available strategies."""
 
     ROUND_ROBIN = "round_robin"
     """In turns over the group, whoever publishes."""
     RANDOM = "random"
-    """Anybody, each as likely as any other."""
+    """A uniformly random member."""
     HASH_CLIENTID = "hash_clientid"
     """What one client publishes goes to one member."""
     HASH_TOPIC = "hash_topic"
@@ -52,7 +51,7 @@ class Candidate(Protocol):
 
     @property
     def client_id(self) -> str:
-        """Who."""
+        """Its client id."""
 
     @property
     def node(self) -> str:
@@ -70,7 +69,7 @@ class Strategy(Protocol):
 
 
 class RoundRobin:
-    """Whoever comes behind the one that was chosen last, though others come and go."""
+    """The member after the one chosen last."""
 
     def __init__(self) -> None:
         self._last = ""
@@ -85,7 +84,7 @@ class RoundRobin:
 
 
 class Random:
-    """Anybody."""
+    """A random member."""
 
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
         """See `Strategy`."""
@@ -115,7 +114,7 @@ class Hash:
 
 
 class Sticky:
-    """The one that was chosen last; anybody, when that one is not there."""
+    """The member chosen last, or a random one if it has left."""
 
     def __init__(self) -> None:
         self._last = ""
@@ -132,7 +131,7 @@ class Sticky:
 
 
 class Local:
-    """Anybody on the gateway where the message was published.
+    """A random member on the gateway where the message was published.
 
     Not in turns: who is to choose from depends on the message, so turns could always pass over the same ones.
     """

@@ -6,12 +6,10 @@ from functools import cached_property
 from typing import Self
 
 from configuration.node import NodeSettings
-from configuration.sections.gateway import MqttSection, TopicSection
-from configuration.sections.limits import LimitSection
 from kafkaio import KafkaConnection
 
 
-class CoordinatorConfig(NodeSettings, MqttSection, TopicSection, LimitSection):
+class CoordinatorConfig(NodeSettings):
     """The settings of a coordinator, alone or inside a combined gateway."""
 
     @classmethod

@@ -1,4 +1,4 @@
-"""A gateway's settings, apart from listeners, limits and authentication."""
+"""An edge's settings, apart from listeners, limits and authentication."""
 
 from __future__ import annotations
 
@@ -10,43 +10,6 @@ from configuration.model import Env, Section
 from configuration.values import (
     ANY_BASE,
 )
-from contracts.kafka_topics import MAX_PACKET_BYTES
-from contracts.record_sizes import LARGEST_PACKET_BYTES
-
-
-class GatewaySection(Section):
-    """Cluster membership, persistent sessions and shared subscriptions."""
-
-    table = "gateway"
-
-    node: Annotated[str, Env("TB_SERVICE_ID")]
-    """The gateway's id, unique and stable across restarts: 1 to 100 letters, digits, `_` or `-`."""
-    session_timeout: Annotated[float, Field(ge=1, le=300), Env("SLUICEMQ_SESSION_TIMEOUT_SEC")] = 6.0
-    """Seconds without a heartbeat before a gateway counts as lost; at least Kafka's `group.min.session.timeout.ms`."""
-    probe_interval: Annotated[float, Field(gt=0), Env("SLUICEMQ_PROBE_INTERVAL_SEC")] = 1.0
-    """Seconds between router probes while routes are pending; ten times as long otherwise."""
-    skip_lost_offsets: bool = False
-    """Pad `tbmq.msg.all` at start-up if its offsets went back, instead of exiting."""
-    persistence_store: Annotated[str | None, Env(key="store"), Field(repr=False)] = None
-    """URL of the session store, the same as the sink's. Without one, sessions end with their connection."""
-    application_clients: str | None = None
-    """Regular expression for the whole id of APPLICATION clients. Use the same on all gateways."""
-    application_id_validation: Annotated[bool, Env("TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION")] = True
-    """Name an APPLICATION's Kafka topic by a hash if its id is not 1 to 100 letters and digits. If false, such a
-    client gets no topic and no persistent session."""
-    application_topic_properties: Annotated[
-        str, Env("TB_KAFKA_APP_PERSISTED_MSG_TOPIC_PROPERTIES", separator=";")
-    ] = ""
-    """Settings of APPLICATION topics, `name:value;name:value`. Retention defaults to 7 days; `max.message.bytes` is
-    never below what the router writes."""
-    application_replay_rate: Annotated[float, Field(ge=0)] = 0.0
-    """Messages per second at which a reconnected APPLICATION receives its backlog; 0 for no limit."""
-    app_removal_delay: Annotated[float, Field(ge=0), Env("SLUICEMQ_APP_REMOVAL_DELAY_SEC")] = 600.0
-    """Seconds that an APPLICATION's topic outlives its session. Keep it well above the router's `--batch-seconds`."""
-    share_strategy: str = "round_robin"
-    """How a shared subscription chooses a member. Use the same on all gateways."""
-    share_strategies: Annotated[str, Env(separator=";")] = ""
-    """Strategies by group, `group=strategy;group=strategy`. The group of `$queue/<filter>` is `$queue`."""
 
 
 class EdgeSection(Section):
@@ -58,6 +21,13 @@ class EdgeSection(Section):
     """`combined` runs a coordinator in the same process; `edge` only terminates MQTT."""
     lease: Annotated[float, Field(ge=1, le=86_400), Env("SLUICEMQ_LEASE_SEC")] = 60.0
     """Seconds that an edge may be unreachable before its clients count as disconnected."""
+    application_clients: str | None = None
+    """Regular expression for the whole id of APPLICATION clients. Use the same on all gateways."""
+    application_id_validation: Annotated[bool, Env("TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION")] = True
+    """Name an APPLICATION's Kafka topic by a hash if its id is not 1 to 100 letters and digits. If false, such a
+    client gets no topic and no persistent session."""
+    application_replay_rate: Annotated[float, Field(ge=0)] = 0.0
+    """Messages per second at which a reconnected APPLICATION receives its backlog; 0 for no limit."""
 
 
 class MqttSection(Section):
@@ -65,11 +35,6 @@ class MqttSection(Section):
 
     table = "gateway"
 
-    max_packet_size: Annotated[int, Field(ge=256, le=LARGEST_PACKET_BYTES), Env("NETTY_MAX_PAYLOAD_SIZE")] = (
-        MAX_PACKET_BYTES
-    )
-    """Largest accepted packet in bytes, announced to MQTT 5 clients. Up to 16 MiB; above 1 MiB the Kafka topics
-    must allow it."""
     max_in_flight: Annotated[int, Field(ge=1, le=65_535), Env("MQTT_MAX_IN_FLIGHT_MSGS")] = 1_000
     """Unacknowledged QoS 1 and 2 messages per client and direction, announced as Receive Maximum."""
     max_queued: Annotated[int, Field(ge=0), Env("MQTT_MAX_QUEUED_MSGS")] = 10_000
@@ -100,21 +65,13 @@ class MqttSection(Section):
 
 
 class TopicSection(Section):
-    """Topics that begin with `$`, automatic subscriptions and status reports."""
+    """Topics that begin with `$`, and automatic subscriptions."""
 
     table = "gateway"
 
-    sys_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_SYS_INTERVAL_SEC")] = 60.0
-    """Seconds between updates of the `$SYS` topics; 0 disables them."""
-    historical_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_HISTORICAL_INTERVAL_SEC")] = 60.0
-    """Seconds between counter records in `tbmq.sys.historical.data`; 0 disables them."""
-    state_interval: Annotated[float, Field(ge=0, le=3600), Env("SLUICEMQ_STATE_INTERVAL_SEC")] = 5.0
-    """Seconds between status records in `tbmq.sys.state`, which the administration reads; 0 disables them."""
     sys_client_events: bool = True
     """Publish connects and disconnects under `$SYS`."""
     auto_subscribe: Any = ()
     """Subscriptions that every client gets on connecting, as a JSON list."""
     exclusive_subscriptions: bool = False
     """Allow `$exclusive/<filter>`, which one client in the cluster holds at a time. Use the same on all gateways."""
-    delayed_max: Annotated[int, Field(ge=0)] = 0
-    """Pending `$delayed/<seconds>/<topic>` messages in the cluster; more are rejected with 0x97. 0 for no limit."""

@@ -1,4 +1,4 @@
-"""A gateway's rate limits and quotas."""
+"""An edge's rate limits and session lifetimes."""
 
 from __future__ import annotations
 
@@ -37,11 +37,6 @@ class LimitSection(Section):
     """Rate of new connections per gateway; more wait to be accepted."""
     address_rate: Annotated[str, Env("SLUICEMQ_ADDRESS_CONNECTION_RATE_LIMITS")] = ""
     """Rate of new connections per address (IPv6: per /64); more are closed. Behind a proxy it needs `proxied`."""
-    sessions_limit: Annotated[int, Field(ge=0), Env("MQTT_SESSIONS_LIMIT")] = 0
-    """Sessions in the cluster, online or offline; 0 for no limit. New ones above it get CONNACK 0x97 (MQTT 3: code 3).
-    Simultaneous connects may exceed it slightly. Use the same on all gateways."""
-    applications_limit: Annotated[int, Field(ge=0), Env("MQTT_APPLICATION_CLIENTS_LIMIT")] = 0
-    """Persistent APPLICATION sessions in the cluster; 0 for no limit."""
     max_session_expiry: Annotated[
         int, Field(ge=0, le=NEVER), Env("MQTT_CLIENT_SESSION_EXPIRY_MAX_EXPIRY_INTERVAL")
     ] = 604_800

@@ -19,8 +19,8 @@ from contracts import publish_record
 from contracts.errors import RecordError
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
+from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
 from contracts.shared_record import DispatchState, RecordHeaders, is_group, is_of_dispatcher
-from coordinator.shares.strategies import UNKNOWN, Origin, Strategies, Strategy
 from coordinator.subscriptions.groups import Member
 
 PORTION = 500  # parked messages in one transaction …

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 from contracts import shared_record
 from contracts.errors import RecordError
+from contracts.share_strategies import Strategies
 from coordinator.shares.dispatch import Dispatch
-from coordinator.shares.strategies import Strategies
 from kafkaio import Message
 from kafkaio.records import position_of, record_headers
 

@@ -84,7 +84,9 @@ def test_replication_of_the_first_topics(monkeypatch, brokers, defaults, flag, e
 
     create = Mock()
     monkeypatch.setattr("admin.kafka_topics.create_topics", create)
-    administration = TopicAdministration(Mock(names=list, validate=validate), TopicOverrides())
+    administration = TopicAdministration(
+        Mock(names=list, describe=dict.fromkeys, validate=validate), TopicOverrides()
+    )
     administration.create([KafkaTopic("tbmq.msg.all", 1)], flag)
     _, [topic], replication = create.call_args.args
     assert (replication, topic.config) == expected

@@ -129,4 +129,4 @@ def test_which_settings_are_secret_and_which_name_files() -> None:
 
 def test_settings_are_described_for_whoever_edits_them() -> None:
     schema = json.dumps(SETTINGS["jwt"].model_json_schema())
-    assert "What `iss` must be." in schema
+    assert "`iss`" in json.loads(schema)["properties"]["issuer"]["description"]

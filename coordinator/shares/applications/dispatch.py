@@ -12,9 +12,9 @@ from contracts.application_shares import EntityMarks
 from contracts.errors import RecordError
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
+from contracts.share_strategies import Origin
 from contracts.shared_record import RecordHeaders
 from coordinator.shares.applications.members import Member
-from coordinator.shares.strategies import Origin
 
 
 @dataclass(frozen=True, slots=True)

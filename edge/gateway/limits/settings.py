@@ -1,4 +1,4 @@
-"""The settings of limits: rates, quotas, and how long sessions may last."""
+"""The validated limit settings."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from edge.gateway.limits.rate import Window, parse_windows
 
 
 class LimitSettings(LimitSection):
-    """Validated rate limits, quotas and session lifetimes."""
+    """Validated rate limits and session lifetimes."""
 
     @field_validator(
         "incoming_rate_config",
@@ -23,28 +23,28 @@ class LimitSettings(LimitSection):
         "address_rate",
     )
     @classmethod
-    def _rate_is_one(cls, text: str) -> str:
+    def _check_rate(cls, text: str) -> str:
         parse_windows(text)
         return text
 
     @property
     def incoming_rate(self) -> tuple[Window, ...]:
-        """What each client may publish; empty: any number."""
+        """Publishes per client; empty for no limit."""
         return parse_windows(self.incoming_rate_config) if self.incoming_rate_enabled else ()
 
     @property
     def outgoing_rate(self) -> tuple[Window, ...]:
-        """What each client is sent."""
+        """Deliveries per client."""
         return parse_windows(self.outgoing_rate_config) if self.outgoing_rate_enabled else ()
 
     @property
     def stored_rate(self) -> tuple[Window, ...]:
-        """What each DEVICE is sent by its persistent session."""
+        """Persistent deliveries per DEVICE."""
         return parse_windows(self.stored_rate_config) if self.stored_rate_enabled else ()
 
     @property
     def total_rate(self) -> tuple[Window, ...]:
-        """What all clients of this gateway may publish and are sent."""
+        """Publishes and deliveries of the whole gateway."""
         return parse_windows(self.total_rate_config) if self.total_rate_enabled else ()
 
     @property

@@ -1,7 +1,4 @@
-"""Which clients are APPLICATIONs: by what they have proven, or by a rule in the configuration where none is asked.
-
-And what becomes of one that cannot be served as such: it is let in, and its session says why.
-"""
+"""Classifies clients as DEVICE or APPLICATION, by their credentials or by a pattern for their id."""
 
 from __future__ import annotations
 
@@ -12,12 +9,12 @@ from contracts.kafka_topics import is_plain_client_id
 from contracts.session_event import APPLICATION, DEVICE
 
 NOT_KEPT = "nothing is kept for this APPLICATION while it is away: its session ends with its connection"
-"""The warning of one that wants it so."""
+"""The warning for an APPLICATION with a clean session."""
 NO_TOPIC = (
     "nothing is kept for this APPLICATION while it is away: its client id has more than letters and digits, "
     "or more than 100 of them, and TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION is off"
 )
-"""The warning of one that cannot have a Kafka topic."""
+"""The warning for an APPLICATION that cannot have a Kafka topic."""
 
 _ANY = re.compile(".*", re.DOTALL)
 
@@ -37,15 +34,15 @@ class ClientTypes:
         return APPLICATION if is_application else DEVICE
 
     def proven(self, client_type: str) -> ClientTypes:
-        """The same for one client that has proven what it is."""
+        """The rule for a client whose credentials state its type."""
         return ClientTypes(_ANY if client_type == APPLICATION else None, self.hashes_ids)
 
     def can_keep(self, client_id: str) -> bool:
-        """Whether there is a place where what comes for a client while it is away could be kept."""
+        """Whether messages can be queued for this client while it is offline."""
         return self.hashes_ids or is_plain_client_id(client_id) or self.of(client_id) == DEVICE
 
     def warning(self, client_id: str, is_persistent: bool) -> str:
-        """What a client's session should say of how it is served; empty where all is well."""
+        """The warning to show with the client's session, or an empty string."""
         if is_persistent or self.of(client_id) == DEVICE:
             return ""
         return NOT_KEPT if self.can_keep(client_id) else NO_TOPIC

@@ -10,6 +10,7 @@ from pydantic import field_validator
 from configuration.node import NodeSettings
 from configuration.sections.authentication import AuthSection
 from configuration.sections.gateway import EdgeSection
+from configuration.sections.node import CoordinatorSection
 from edge.gateway.limits.settings import LimitSettings
 from edge.gateway.listeners.settings import ListenerSettings
 from edge.gateway.settings.client_types import ClientTypes
@@ -17,20 +18,6 @@ from edge.gateway.settings.mqtt import MqttSettings
 from edge.gateway.settings.topics import TopicSettings
 from edge.mqtt.limits import ServerLimits
 from kafkaio import KafkaConnection
-
-_COORDINATOR_ONLY = (
-    "persistence_store",
-    "session_timeout",
-    "probe_interval",
-    "skip_lost_offsets",
-    "application_topic_properties",
-    "app_removal_delay",
-    "share_strategy",
-    "share_strategies",
-    "sessions_limit",
-    "applications_limit",
-    "delayed_max",
-)
 
 
 class GatewayConfig(
@@ -52,11 +39,10 @@ class GatewayConfig(
     @property
     def ignored_settings(self) -> list[str]:
         """The changed settings that have no effect in this role, as the user wrote them."""
-        settings, names = self.settings(), _COORDINATOR_ONLY if self.role == "edge" else ()
         return [
-            settings[name].written_as()
-            for name in names
-            if getattr(self, name) not in (settings[name].field.default, "")
+            setting.written_as()
+            for name, setting in CoordinatorSection.settings().items()
+            if self.role == "edge" and getattr(self, name) not in (setting.field.default, "")
         ]
 
     @property

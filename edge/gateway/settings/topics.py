@@ -1,4 +1,4 @@
-"""Settings of what is done under topics that begin with `$`, of subscriptions that nobody asks for, and of history."""
+"""The validated settings of `$` topics and automatic subscriptions."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ def test_an_edge_writes_only_its_uplink(sluicemq):
 
 def test_a_principal_stays_one_argument(sluicemq):
     principal = "User:CN=O'Neil site,O=$HOME"
-    lines = sluicemq.works(f"topics acls --node s1 --principal {shlex.quote(principal)}").out.splitlines()
+    lines = sluicemq.works("topics acls --node s1 --principal", principal).out.splitlines()
     assert {shlex.split(line)[2] for line in lines} == {principal}
 
 
@@ -33,6 +33,6 @@ def test_a_principal_stays_one_argument(sluicemq):
     ],
 )
 def test_invalid_options(sluicemq, options, cause):
-    result = sluicemq(f"topics acls {options}")
+    result = sluicemq("topics acls", *shlex.split(options))
     assert (result.status, result.out) == (2, "")
     assert cause in result.err

@@ -9,11 +9,11 @@ from unittest.mock import Mock
 import pytest
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.share_strategies import Strategies
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from coordinator.shares.commits import Commits, MembersChangedError
 from coordinator.shares.dispatch import Dispatch
 from coordinator.shares.partition import DispatchedPartition
-from coordinator.shares.strategies import Strategies
 from coordinator.subscriptions.groups import ShareGroups
 from kafkaio.groups.role import GroupBatch
 from tests.coordinator.shares.test_dispatch import G, message

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 import pytest
 
 from contracts.probe_record import PROBE_KEY
+from contracts.share_strategies import Strategies, StrategyName
 from contracts.shared_record import SOURCES, RecordHeaders
 from coordinator.shares import dispatch as dispatch_module
 from coordinator.shares.dispatch import (
@@ -21,7 +22,6 @@ from coordinator.shares.dispatch import (
     portions_of,
     receiver,
 )
-from coordinator.shares.strategies import Strategies, StrategyName
 from coordinator.subscriptions.groups import Member
 
 G = "$share/g/t"

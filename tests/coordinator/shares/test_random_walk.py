@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from contracts.share_strategies import Strategies, StrategyName
 from contracts.shared_record import DispatchState, decode_state, encode_state
 from coordinator.shares.dispatch import (
     Deliver,
@@ -18,7 +19,6 @@ from coordinator.shares.dispatch import (
     is_abandoned,
     receiver,
 )
-from coordinator.shares.strategies import Strategies, StrategyName
 from coordinator.subscriptions.groups import Member
 from tests.coordinator.shares.test_dispatch import message
 

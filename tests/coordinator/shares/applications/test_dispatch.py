@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from contracts.application_shares import EntityMarks
 from contracts.probe_record import PROBE_KEY
+from contracts.share_strategies import UNKNOWN, Origin
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
-from coordinator.shares.strategies import UNKNOWN, Origin
 
 
 def headers(source: tuple[int, int], qos: bytes = b"1", filter: str = "t") -> list[tuple[str, bytes | None]]:

@@ -19,7 +19,7 @@ def test_nothing_is_limited_unless_asked_for() -> None:
     plain = config()
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
-    assert (plain.quotas, plain.connection_rates) == (None, None)
+    assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (0, 0, None)
     assert plain.longest_sessions == Longest(604_800, 604_800)
 
 
@@ -45,7 +45,6 @@ def test_their_names(monkeypatch: pytest.MonkeyPatch) -> None:
     assert [window.count for window in rates] == [1, 2, 3, 4]
     assert (given.sessions_limit, given.applications_limit) == (7, 8)
     assert given.longest_sessions == Longest(NEVER, 9)
-    assert given.quotas is not None
     assert given.connection_rates is not None
 
 

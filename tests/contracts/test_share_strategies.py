@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from coordinator.shares.strategies import (
+from contracts.share_strategies import (
     UNKNOWN,
     Origin,
     Strategies,

@@ -1,3 +1,0 @@
-"""Moved to `contracts.share_strategies`."""
-
-from contracts.share_strategies import *  # noqa: F403
