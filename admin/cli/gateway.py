@@ -91,6 +91,7 @@ def gateway(
     if ignored := config.ignored_settings:
         log.warning("An edge ignores these settings; set them on the coordinators: %s", ", ".join(ignored))
     try:
+        config.load_certificates()  # Fail before waiting for Kafka or a coordinator.
         run(config)
     except (CoordinatorError, GatewayError, KafkaIOError, StoreError, IdentityError) as error:
         raise AdminError(f"The gateway cannot run: {error}") from error

@@ -9,8 +9,8 @@ import pytest
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
+from contracts.consumer_groups import sessions_group
 from contracts.kafka_topics import KafkaTopics
-from coordinator.sessions.membership import group_of
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio import NewTopic
 from kafkaio.clients import new_admin, new_producer
@@ -73,7 +73,7 @@ async def deployment(secured_cluster, unique):
 
 async def test_a_frozen_coordinator_costs_no_gateway_its_clients(deployment, caplog):
     addresses = await deployment.start("gw1", "gw2")
-    describer = GroupDescriber(deployment.kafka, group_of(deployment.topics.prefix))
+    describer = GroupDescriber(deployment.kafka, sessions_group(deployment.topics.prefix))
     while (group := await asyncio.to_thread(describer.describe)) is None:
         continue
     deployment.freeze(group.coordinator)

@@ -7,7 +7,8 @@ from typing import Self
 from pydantic import model_validator
 
 from configuration.sections.listeners import ListenerSection, TlsSection
-from edge.gateway.listeners.certificates import CertificateFiles
+from edge.gateway.errors import CertificateFilesError
+from edge.gateway.listeners.certificates import CertificateFiles, Certificates
 
 WEBSOCKET_PATH = "/mqtt"
 """The only path served, and the default of most clients."""
@@ -35,6 +36,22 @@ class ListenerSettings(ListenerSection, TlsSection):
         if self.tls_certificate is not None:
             return CertificateFiles(self.tls_certificate, self.tls_key, self.tls_key_password, *asked)
         return None
+
+    def load_certificates(self) -> dict[str, Certificates]:
+        """Those of the enabled listeners, by `TLS` and `WSS`; raises `CertificateFilesError`."""
+        loaded = {}
+        for name, is_enabled, files, setting in (
+            ("TLS", self.tls_enabled, self.tls_files, "LISTENER_SSL_PEM_CERT"),
+            ("WSS", self.wss_enabled, self.wss_files, "LISTENER_WSS_PEM_CERT"),
+        ):
+            if not is_enabled:
+                continue
+            if files is None:
+                raise CertificateFilesError(
+                    f"The {name} listener has no certificate: name its file in {setting}."
+                )
+            loaded[name] = Certificates(name, files)
+        return loaded
 
     @model_validator(mode="after")
     def _some_listener_is_enabled(self) -> Self:
