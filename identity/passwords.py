@@ -14,7 +14,7 @@ from scramp import ScramException, ScramMechanism
 
 from identity.credentials import ScramVerifier
 from identity.errors import InvalidError
-from identity.mosquitto.hashes import MosquittoHash
+from identity.mosquitto_hashes import MosquittoHash
 
 SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 

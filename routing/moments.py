@@ -10,13 +10,28 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import Protocol
 
 from contracts.message_table import HIGHEST_AT_MS
 from routing.errors import MomentError
-from routing.routes.kafka import RouteLog
 
 EARLIEST, LATEST = "earliest", "latest"
 _BEGINNING = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class PartitionedLog(Protocol):
+    """The offset queries of one Kafka topic."""
+
+    topic: str
+
+    def partitions(self) -> int:
+        """The number of partitions."""
+
+    def bounds(self, partition: int) -> tuple[int, int]:
+        """The first offset and the end offset."""
+
+    def offset_at(self, partition: int, at_ms: int) -> int:
+        """The first offset at or after a time."""
 
 
 @dataclass(frozen=True)
@@ -52,7 +67,7 @@ class Moment:
             raise MomentError(f"{text!r} has no time zone: write Z or an offset such as +01:00 behind it")
         return cls(at_ms=round(at.timestamp() * 1000))
 
-    def resolve(self, log: RouteLog) -> dict[int, int]:
+    def resolve(self, log: PartitionedLog) -> dict[int, int]:
         """The offset of each partition; what Kafka has no more begins where Kafka begins.
 
         Raises:
@@ -76,7 +91,7 @@ class Moment:
             offsets[number] = max(low, offsets[number])
         return offsets
 
-    def _resolve_one(self, log: RouteLog, partition: int) -> int:
+    def _resolve_one(self, log: PartitionedLog, partition: int) -> int:
         if self.at_ms is not None:
             return log.offset_at(partition, self.at_ms)
         return log.bounds(partition)[self.end == LATEST]

@@ -42,6 +42,7 @@ DECODERS: dict[str, Callable[..., Any]] = {
     for name, function in vars(module).items()
     if name.startswith("decode") and inspect.isfunction(function) and function.__module__ == module.__name__
 } | {"Repeats.from_json": Repeats.from_json, "EntityMarks.from_text": EntityMarks.from_text}
+del DECODERS["text_files.decode_text"]  # it reads users' files, not records
 
 NAMES = sorted(
     {
