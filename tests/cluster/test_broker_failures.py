@@ -19,7 +19,7 @@ async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster
     )
     with embedded_stack(options) as stack:
         outcome = await BrokerFailures(
-            stack, Options(publishers=4), print, secured_cluster, [(1, STOP, 25)]
+            stack, Options(publishers=4), print, secured_cluster, [(1, STOP, 25)], warm_up=3
         ).run()
     assert outcome.holds, closing_line(outcome)
     assert all(verdict.delivered for verdict in outcome.verdicts)

@@ -5,7 +5,6 @@ from contextlib import suppress
 import psutil
 import pytest
 
-from admin.stack.wheel import build_wheel
 from kafkaio.clients import new_admin
 from tests.packaging.installation import Installation
 
@@ -26,7 +25,7 @@ def visible_text(pid, folder):
 
 def test_every_reading_is_delivered(secured_cluster, tmp_path):
     installed = Installation(tmp_path)
-    installed.install(f"{build_wheel(tmp_path / 'dist')}[demo]")
+    installed.install_wheel("demo")
     connection = secured_cluster.restricted("sluicemq-demo")
     options = [
         f"--kafka={connection}",

@@ -96,6 +96,7 @@ def test_gateway_listens_where_it_is_told(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr("admin.node.server.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")
     gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1"]
+    monkeypatch.setattr("edge.gateway.settings.config.GatewayConfig.load_certificates", lambda _: {})
     assert command(monkeypatch, *gateway, "--listen-tls", "127.0.0.2:1", "--listen-wss", "[::1]:2") == 0
     assert command(monkeypatch, *gateway, "--listen", "127.0.0.3:3", "--listen-ws", "127.0.0.4:4") == 0
     secure, plain = given
