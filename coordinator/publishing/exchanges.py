@@ -4,8 +4,8 @@
 * `q2_confirmed` follows the append. Nothing waits for it; it only saves `qos2_recovery` a search.
 * The edge logs `q2_released` before PUBCOMP.
 
-The floor is the partition's current end. A cached offset could lie below an earlier use of the packet id through another
-node, and recovery would mistake that message for this one.
+The floor is the partition's current end. A cached offset could lie below an earlier use of the packet id through
+another node, and recovery would mistake that message for this one.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Determines the outcome of a resumed session's unconfirmed QoS 2 exchanges (I5).
 
-If the message is in Kafka, the client's retransmission gets PUBREC only. Otherwise it is a new message. All publishers of
-a killed gateway return at once, so those that wait share one search.
+If the message is in Kafka, the client's retransmission gets PUBREC only. Otherwise it is a new message. All publishers
+of a killed gateway return at once, so those that wait share one search.
 """
 
 from __future__ import annotations

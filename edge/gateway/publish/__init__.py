@@ -5,5 +5,5 @@
 3. The link makes it durable: in `tbmq.msg.all` on a combined gateway, in the node's uplink topic on a remote edge.
 4. `ingress` gets the result, and sends PUBACK or PUBREC in the order of the publishes.
 
-`pipeline` connects these steps and handles PUBREL. `probes` requests markers that follow the messages through the router.
+`pipeline` connects these steps and handles PUBREL. `probes` requests markers that follow messages through the router.
 """

@@ -13,11 +13,11 @@ from contracts import delayed_record, publish_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.session_event import InboundExchange
-from coordinator.forwarding.ranges import OffsetRangeReader
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio.clients import new_consumer
 from kafkaio.records import position_of, record_headers
+from tests.coordinator.publishing.test_batch_publisher import search
 from tests.live.peers import Peer, eventually
 from tests.nodes import Cluster, Starting
 
@@ -89,8 +89,7 @@ async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], clu
     _, delayed = logs
     starting = (start(node, delayed_max=3) for node in ("gw1", "gw2"))
     (first, gw1), (second, gw2) = await asyncio.gather(*starting)
-    quota = second.delayed.quota
-    assert quota is not None
+    quota = second.coordinator.publishing.quota
     peer, other = await Peer.connect(gw1), await Peer.connect(gw2)
     for number in range(3):
         assert await peer.publish("$delayed/4294967/t", str(number), 1) == 0
@@ -112,13 +111,10 @@ async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], clu
 
 async def check_exchanges(cluster: Cluster, client_id: str) -> None:
     """QoS 2 messages that were delayed are found, had their gateway died; what was never sent is not."""
-    stretches = OffsetRangeReader(cluster.kafka, cluster.topics, 4)
     source = delayed_record.SOURCES + partition_of(b"t/1", PARTITIONS)
     begun = [
         (client_id, InboundExchange(packet_id, "begun", source, 0)) for packet_id in (*range(1, 50), 999)
     ]
-    loop = asyncio.get_running_loop()
-    found = await loop.run_in_executor(stretches.thread, stretches.find_published, begun)
-    stretches.stop()
+    found = await asyncio.to_thread(search, cluster, begun)
     assert found
-    assert found.keys() <= {(client_id, packet_id) for packet_id in range(1, 50)}
+    assert 999 not in {exchange.packet_id for _, exchange in found}

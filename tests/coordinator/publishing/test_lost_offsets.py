@@ -108,7 +108,7 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
 @pytest.mark.live
 @pytest.mark.system
 async def test_the_remedy_after_the_topic_was_recreated(cluster, monkeypatch):
-    monkeypatch.setattr("edge.gateway.gateway.check_offsets", check_offsets)
+    monkeypatch.setattr("coordinator.coordinator.check_offsets", check_offsets)
 
     async def retain(payloads, **settings):
         """Run a gateway, publish retained messages, and return what a new subscriber gets."""

@@ -1,109 +1,90 @@
-"""Qos2Recovery: one look at the log for all who wait, none for who has gone."""
-
-from __future__ import annotations
+"""Waiting clients share one search, which is repeated after a failure or a coordinator change."""
 
 import asyncio
 import threading
-from collections.abc import Collection, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from typing import cast
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from contracts.session_event import Granted, InboundExchange
-from coordinator.forwarding.ranges import OffsetRangeReader
+from contracts.link.publishing import RecoverExchanges
+from contracts.session_event import InboundExchange
 from coordinator.publishing.qos2_recovery import Qos2Recovery
+from coordinator.services import Services
+from tests.links import FakeLink
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
+PUBLISHED = {("a", 1), ("b", 7)}
 
 
-class Stretches:
-    """A log that has some messages, and may have to be waited for."""
+class Coordinator:
+    """A recovery with a fake search, in which (client id, packet id) stands for a message."""
 
-    def __init__(self, there: set[tuple[str, int]]) -> None:
-        self.thread = ThreadPoolExecutor(1)
-        self.let = threading.Event()
-        self.let.set()
-        self.looked = threading.Event()
-        self.looks: list[list[tuple[str, int]]] = []
-        self.failures: list[KafkaException] = []
-        self._there = there
+    def __init__(self):
+        self.may_finish, self.has_started = threading.Event(), threading.Event()
+        self.may_finish.set()
+        self.cancel = self.close = self.may_finish.set
+        self.searches, self.failures, self.retained = [], [], []
+        self.services, self.recovery = Services(), Qos2Recovery(self, self.retain)
+        self.services.on_query(RecoverExchanges, self.recovery.recover)
 
-    def find_published(
-        self, begun: Collection[tuple[str, InboundExchange]]
-    ) -> dict[tuple[str, int], tuple[str, int]]:
-        names = [(client_id, exchange.packet_id) for client_id, exchange in begun]
-        self.looks.append(names)
-        self.looked.set()
-        assert self.let.wait(PATIENCE)
+    def find(self, begun):
+        names = {one: (one[0], one[1].packet_id) for one in begun}
+        self.searches.append(sorted(names.values()))
+        self.has_started.set()
+        assert self.may_finish.wait(TIMEOUT)
         if self.failures:
             raise self.failures.pop()
-        return {name: name for name in self._there & set(names)}  # what stands for the message is its name
+        return {one: name for one, name in names.items() if name in PUBLISHED}
 
-
-class Retained:
-    """What was to be retained, as its names."""
-
-    def __init__(self) -> None:
-        self.found: set[object] = set()
-
-    async def keep(self, found: Collection[object]) -> None:
-        self.found |= set(found)
+    async def retain(self, found):
+        self.retained += found
 
 
 @pytest.fixture
-def stretches() -> Iterator[Stretches]:
-    made = Stretches({("a", 1), ("b", 7)})
+async def coordinator():
+    made = Coordinator()
     yield made
-    made.thread.shutdown()
+    await made.recovery.stop()
 
 
-def granted(client_id: str, *packet_ids: int, confirmed: tuple[int, ...] = ()) -> Granted:
-    inbound = [InboundExchange(one, "begun", 0, 0) for one in packet_ids]
-    inbound += [InboundExchange(one, "confirmed", 0, 0) for one in confirmed]
-    return Granted(client_id, "c", True, 60, (), tuple(inbound))
+class Client:
+    def __init__(self, services, client_id, *begun, confirmed=()):
+        exchanges = (*map(InboundExchange, begun), *(InboundExchange(one, "confirmed") for one in confirmed))
+        self.answer = asyncio.get_running_loop().create_future()
+        self.link = FakeLink(services, node=client_id)
+        self.link.ask(RecoverExchanges(client_id, exchanges), self.answer.set_result)
+
+    async def confirmed(self):
+        exchanges = (await asyncio.wait_for(self.answer, TIMEOUT)).exchanges
+        assert {one.state for one in exchanges} <= {"confirmed"}
+        return [one.packet_id for one in exchanges]
 
 
-class Waiting:
-    """A client that waits to be let in."""
-
-    def __init__(self, settling: Qos2Recovery, grant: Granted) -> None:
-        self.is_there = True
-        self.ready: asyncio.Future[Granted] = asyncio.get_running_loop().create_future()
-        settling.settle(grant, lambda: self.is_there, self.ready.set_result)
-
-    async def confirmed(self) -> list[int]:
-        found = await asyncio.wait_for(self.ready, PATIENCE)
-        assert {exchange.state for exchange in found.inbound} <= {"confirmed"}
-        return [exchange.packet_id for exchange in found.inbound]
+async def test_found_exchanges_are_confirmed_and_the_rest_are_dropped(coordinator):
+    assert await Client(coordinator.services, "a", 1, 2, confirmed=(3,)).confirmed() == [1, 3]
+    assert coordinator.retained == [("a", 1)]
+    assert await Client(coordinator.services, "b", 1, 7).confirmed() == [7]
 
 
-async def test_what_is_there_is_confirmed_and_the_rest_is_gone(stretches: Stretches) -> None:
-    retained = Retained()
-    settling = Qos2Recovery(cast(OffsetRangeReader, stretches), retained.keep)
-    assert await Waiting(settling, granted("a", 1, 2, confirmed=(3,))).confirmed() == [1, 3]
-    assert retained.found == {("a", 1)}  # before the client is told that it is there
-    assert await Waiting(settling, granted("b", 1, 7)).confirmed() == [7]
+async def test_queries_during_a_search_share_the_next(coordinator):
+    coordinator.may_finish.clear()
+    first = Client(coordinator.services, "a", 1)
+    assert await asyncio.to_thread(coordinator.has_started.wait, TIMEOUT)
+    second, gone, third = (Client(coordinator.services, name, 7) for name in "bcd")
+    coordinator.services.close("c")
+    coordinator.may_finish.set()
+    assert [await one.confirmed() for one in (first, second, third)] == [[1], [7], []]
+    assert coordinator.searches == [[("a", 1)], [("b", 7), ("d", 7)]]
+    assert not gone.answer.done()
 
 
-async def test_those_who_come_meanwhile_share_the_next_look(stretches: Stretches) -> None:
-    settling = Qos2Recovery(cast(OffsetRangeReader, stretches), Retained().keep)
-    stretches.let.clear()
-    first = Waiting(settling, granted("a", 1))
-    assert await asyncio.to_thread(stretches.looked.wait, PATIENCE)
-    others = [Waiting(settling, granted(name, 7)) for name in ("b", "c", "d")]
-    others[1].is_there = False
-    stretches.let.set()
-    assert await first.confirmed() == [1]
-    assert await others[0].confirmed() == [7]
-    assert await others[2].confirmed() == []
-    assert stretches.looks == [[("a", 1)], [("b", 7), ("d", 7)]]
-    assert not others[1].ready.done()
+async def test_a_failed_search_is_repeated(coordinator):
+    coordinator.failures = [KafkaException(KafkaError(KafkaError._TRANSPORT))]
+    assert await Client(coordinator.services, "a", 1).confirmed() == [1]
+    assert len(coordinator.searches) == 2
 
 
-async def test_kafka_does_not_answer_at_first(stretches: Stretches) -> None:
-    settling = Qos2Recovery(cast(OffsetRangeReader, stretches), Retained().keep)
-    stretches.failures = [KafkaException(KafkaError(KafkaError._TRANSPORT))]
-    assert await Waiting(settling, granted("a", 1)).confirmed() == [1]
-    assert len(stretches.looks) == 2
+async def test_a_new_coordinator_answers(coordinator):
+    client = Client(None, "a", 1, 2)
+    client.link.change_coordinator(coordinator.services)
+    assert await client.confirmed() == [1]

@@ -88,4 +88,4 @@ def test_a_silent_router_costs_bounded_memory() -> None:
     view = RouterView(1, 1)
     for sequence in range(1_000):
         view.sent(sequence, 0)
-    assert view.outstanding == router_view._MOST_OUTSTANDING
+    assert view.outstanding == router_view._MAX_OUTSTANDING

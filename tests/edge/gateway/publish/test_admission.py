@@ -1,49 +1,23 @@
-"""The ingress' door: what clients may not publish goes nowhere, and its acknowledgement waits its turn."""
+"""Rejected publishes go nowhere, and their acknowledgements keep their turn."""
 
 from __future__ import annotations
 
 import time
-from typing import cast
 
 import pytest
 from confluent_kafka import KafkaError
 
 from contracts import delayed_record
-from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from contracts.link.port import Result
 from contracts.partitioner import partition_of
-from coordinator.delayed.delaying import Delaying
-from coordinator.delayed.quota import Quota
-from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import Rate, Window
-from edge.gateway.publish.admission import Admission, will_refusal
+from edge.gateway.publish.admission import will_refusal
 from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from identity.answers import Rules
 from identity.rules import Permissions
-from tests.edge.gateway.publish.test_ingress import Setting
-
-
-class Door(Setting):
-    """An ingress behind its door."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.begun: list[Publish] = []
-        self.logged = []
-        self.quota = Quota(2)
-        delaying = self.delaying = Delaying(
-            "delayed", TopicPartitioner(DEFAULT_RULES, 3), self.counters, self.quota
-        )
-        self.admission = Admission(self.ingress, self.begin, delaying, self.counters)
-        self.client = cast(Connection, self.connection)
-
-    def begin(self, _connection, packet, durable):
-        self.begun.append(packet)
-        self.logged.append(durable)
-
-    def submit(self, packet: Publish) -> None:
-        self.admission.publish(self.client, packet)
+from tests.edge.gateway.publish.harness import Setting
 
 
 @pytest.mark.parametrize(
@@ -51,27 +25,27 @@ class Door(Setting):
 )
 @pytest.mark.parametrize("qos", [1, 2])
 async def test_system_topics_are_not_for_clients(version: ProtocolVersion, reason: int, qos: int) -> None:
-    door = Door()
-    door.connection.version = version
-    door.publish(1, qos)
-    door.publish(2, qos, topic="$SYS/brokers")
-    door.publish(0, 0, topic="$SYS/brokers")
-    door.publish(3, qos, topic="$SYSTEM/is/another")
-    assert door.connection.confirmed == []  # in the order of the publishes
-    door.release()
-    door.kafka.acknowledge(0)
-    door.kafka.acknowledge(1)
-    assert door.connection.confirmed == [(1, 0), (2, reason), (3, 0)]
-    assert len(door.kafka.appended) == 2
-    assert door.counters.forbidden_publishes == 2
-    assert door.ingress.held_bytes == 0
+    setting = Setting()
+    setting.connection.version = version
+    setting.publish(1, qos)
+    setting.publish(2, qos, topic="$SYS/brokers")
+    setting.publish(0, 0, topic="$SYS/brokers")
+    setting.publish(3, qos, topic="$SYSTEM/is/another")
+    assert setting.connection.confirmed == []  # in the order of the publishes
+    setting.release()
+    setting.kafka.acknowledge(0)
+    setting.kafka.acknowledge(1)
+    assert setting.connection.confirmed == [(1, 0), (2, reason), (3, 0)]
+    assert len(setting.kafka.appended) == 2
+    assert setting.counters.forbidden_publishes == 2
+    assert setting.ingress.held_bytes == 0
 
 
 async def test_nobody_publishes_to_what_is_only_held() -> None:
-    door = Door()
-    door.publish(1, topic="$exclusive/a")
-    assert door.connection.confirmed == [(1, ReasonCode.TOPIC_NAME_INVALID)]
-    assert door.counters.forbidden_publishes == 1
+    setting = Setting()
+    setting.publish(1, topic="$exclusive/a")
+    assert setting.connection.confirmed == [(1, ReasonCode.TOPIC_NAME_INVALID)]
+    assert setting.counters.forbidden_publishes == 1
 
 
 PERMISSIONS = Permissions(Rules(publish=("up/${clientid}/.*",)), "c", None)
@@ -80,30 +54,30 @@ PERMISSIONS = Permissions(Rules(publish=("up/${clientid}/.*",)), "c", None)
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.parametrize("topic", ["down", "up/other/x", "$delayed/5/down", "$SYS/up/c/x"])
 async def test_what_a_clients_rules_do_not_allow_is_refused(topic: str, qos: int) -> None:
-    door = Door()
-    door.connection.permissions = PERMISSIONS
-    door.connection.is_kept = True
-    door.publish(1, qos, topic=topic)
-    door.publish(0, 0, topic=topic)
-    assert door.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED)]
-    assert (door.counters.unauthorized_publishes, door.waiting, door.begun) == (2, [], [])
-    door.publish(2, 1, topic="up/c/x")
-    door.publish(3, 1, topic="$delayed/5/up/c/x")
-    assert len(door.waiting) == 2
+    setting = Setting()
+    setting.connection.permissions = PERMISSIONS
+    setting.connection.is_kept = True
+    setting.publish(1, qos, topic=topic)
+    setting.publish(0, 0, topic=topic)
+    assert setting.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED)]
+    assert (setting.counters.unauthorized_publishes, setting.waiting, setting.events) == (2, [], [])
+    setting.publish(2, 1, topic="up/c/x")
+    setting.publish(3, 1, topic="$delayed/5/up/c/x")
+    assert len(setting.waiting) == 2
 
 
 @pytest.mark.mqtt(v3="3.3.5-2")
 @pytest.mark.parametrize("qos", [0, 1, 2])
 async def test_and_ends_a_connection_that_has_no_word_for_it(qos: int) -> None:
-    door = Door()
-    door.connection.version = ProtocolVersion.V3_1_1
-    door.connection.permissions = PERMISSIONS
-    door.publish(0, 0, topic="up/c/x")
-    door.publish(1 if qos else 0, qos, topic="down")
-    assert door.connection.ended_for == ReasonCode.NOT_AUTHORIZED
-    door.publish(2, 1, topic="up/c/x")  # behind it, in the same bytes
-    assert (len(door.waiting), door.connection.confirmed) == (1, [])
-    assert door.counters.unauthorized_publishes == 1
+    setting = Setting()
+    setting.connection.version = ProtocolVersion.V3_1_1
+    setting.connection.permissions = PERMISSIONS
+    setting.publish(0, 0, topic="up/c/x")
+    setting.publish(1 if qos else 0, qos, topic="down")
+    assert setting.connection.ended_for == ReasonCode.NOT_AUTHORIZED
+    setting.publish(2, 1, topic="up/c/x")  # behind it, in the same bytes
+    assert (len(setting.waiting), setting.connection.confirmed) == (1, [])
+    assert setting.counters.unauthorized_publishes == 1
 
 
 @pytest.mark.parametrize(
@@ -120,147 +94,144 @@ def test_nor_for_their_wills(topic: str, reason: ReasonCode | None) -> None:
 
 
 async def test_qos_2_of_a_kept_session_is_noted_first() -> None:
-    door = Door()
-    door.connection.is_kept = True
-    door.publish(1, 2, topic="$SYS/x")
-    door.publish(2, 2)
-    assert [packet.packet_id for packet in door.begun] == [2]
-    assert not door.waiting
+    setting = Setting()
+    setting.connection.is_kept = True
+    setting.publish(1, 2, topic="$SYS/x")
+    setting.publish(2, 2)
+    assert [packet.packet_id for packet in setting.events] == [2]
+    assert not setting.waiting
 
 
 async def test_a_delayed_publish_waits_elsewhere_under_its_topic() -> None:
-    door = Door()
+    setting = Setting()
     before = time.time_ns() // 1_000_000
-    door.fresh.add(0, 7, "a/+", "gw2")
-    door.publish(1, 1, b"later", "$delayed/60/a/b")
-    door.publish(2, 1, b"now", "a/b")
-    door.release()
-    door.kafka.acknowledge(0)
-    assert door.connection.confirmed == [(1, 0)]
-    (value, headers, _), (_, at_once, _) = door.kafka.appended
-    (topic, partition, key), (other, _, _) = door.kafka.places
+    setting.routes.add(0, 7, "a/+", "gw2")
+    setting.publish(1, 1, b"later", "$delayed/60/a/b")
+    setting.publish(2, 1, b"now", "a/b")
+    setting.release()
+    setting.kafka.acknowledge(0)
+    assert setting.connection.confirmed == [(1, 0)]
+    (value, headers, _), (_, at_once, _) = setting.kafka.appended
+    (topic, partition, key), (other, _, _) = setting.kafka.places
     assert (value, topic, other, partition) == (b"later", "delayed", "publishes", partition_of(b"a/b", 3))
     assert delayed_record.decode_key(key)[0] == b"a/b"
     assert delayed_record.decode_due(headers) - 60_000 in range(before, before + 60_000)
     assert "routes" not in dict(headers)
     assert "routes" in dict(at_once)
-    assert door.counters.delayed_accepted == 1
+    assert setting.counters.delayed_accepted == 1
 
 
 @pytest.mark.parametrize("topic", ["$delayed/x/a", "$delayed/4294968/a", "$delayed/5/", "$delayed/5/$SYS/a"])
 async def test_what_can_not_be_delayed_is_refused(topic: str) -> None:
-    door = Door()
-    door.publish(1, topic=topic)
-    door.publish(0, 0, topic=topic)
-    assert door.connection.confirmed == [(1, ReasonCode.TOPIC_NAME_INVALID)]
-    assert door.counters.delayed_refused == 2
-    assert not door.waiting
+    setting = Setting()
+    setting.publish(1, topic=topic)
+    setting.publish(0, 0, topic=topic)
+    assert setting.connection.confirmed == [(1, ReasonCode.TOPIC_NAME_INVALID)]
+    assert setting.counters.delayed_refused == 2
+    assert not setting.waiting
 
 
 async def test_more_than_may_wait_are_refused() -> None:
-    door = Door()
+    setting = Setting()
     for packet_id in range(1, 4):
-        door.publish(packet_id, topic="$delayed/5/a")
-    door.release()
+        setting.publish(packet_id, topic="$delayed/5/a")
+    setting.release()
     for position in range(2):
-        door.kafka.acknowledge(position)
-    assert door.connection.confirmed == [(1, 0), (2, 0), (3, ReasonCode.QUOTA_EXCEEDED)]
-    assert (door.quota.waiting, door.counters.delayed_refused) == (2, 1)
-    door.quota.remove(door.kafka.places[0][2])
-    door.publish(4, topic="$delayed/5/a")
-    door.release()
-    door.kafka.acknowledge(2, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
-    assert door.connection.confirmed[3:] == [(4, ReasonCode.QUOTA_EXCEEDED)]
-    assert door.quota.waiting == 1  # what Kafka can't take does not wait
+        setting.kafka.acknowledge(position)
+    assert setting.connection.confirmed == [(1, 0), (2, 0), (3, ReasonCode.QUOTA_EXCEEDED)]
+    assert (setting.quota.waiting, setting.counters.delayed_refused) == (2, 1)
+    setting.quota.cancel(setting.kafka.places[0][2])
+    setting.publish(4, topic="$delayed/5/a")
+    setting.release()
+    setting.kafka.acknowledge(2, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
+    assert setting.connection.confirmed[3:] == [(4, ReasonCode.QUOTA_EXCEEDED)]
+    assert setting.quota.waiting == 1  # what Kafka can't take does not wait
 
 
 async def test_qos_2_of_a_kept_session_is_delayed_when_it_was_noted() -> None:
-    door = Door()
-    door.connection.is_kept = True
-    door.publish(1, 2, topic="$delayed/5/a")
-    door.logged[0](None, None)
-    door.release()
-    door.kafka.acknowledge(0)
-    assert door.kafka.places[0][0] == "delayed"
+    setting = Setting()
+    setting.connection.is_kept = True
+    setting.end = 9
+    setting.publish(1, 2, topic="$delayed/5/a")
+    setting.logged[0](Result())
+    setting.release()
+    setting.kafka.acknowledge(0)
+    assert setting.kafka.places[0][0] == "delayed"
     source = delayed_record.SOURCES + partition_of(b"a", 3)
-    assert door.delaying.place("$delayed/5/a")[0] == source
-    partition_0 = next(name for name in "bcdefgh" if partition_of(name.encode(), 3) == 0)
-    assert door.delaying.place(f"$delayed/5/{partition_0}") == (
-        delayed_record.SOURCES,
-        1,
-    )  # behind what is there
+    assert (setting.events[0].source_partition, setting.events[0].floor) == (source, 9)
+    assert ("packet-id", b"1") in setting.kafka.appended[0][1]
 
 
 @pytest.mark.parametrize("qos", [1, 2])
 async def test_what_is_above_the_rate_is_refused_and_the_connection_stays(qos: int) -> None:
-    door = Door()
-    door.connection.incoming = (Rate([Window(2, 3_600)]),)
-    door.connection.is_kept = qos == 2
+    setting = Setting()
+    setting.connection.incoming = (Rate([Window(2, 3_600)]),)
+    setting.connection.is_kept = qos == 2
     for packet_id in range(1, 5):
-        door.publish(packet_id, qos)
-    door.publish(0, 0)
-    assert door.connection.ended_for is None
-    assert door.counters.publishes_over_rate == 3
+        setting.publish(packet_id, qos)
+    setting.publish(0, 0)
+    assert setting.connection.ended_for is None
+    assert setting.counters.publishes_over_rate == 3
     if qos == 1:
-        assert len(door.waiting) == 2
-        door.release()
+        assert len(setting.waiting) == 2
+        setting.release()
         for position in range(2):
-            door.kafka.acknowledge(position)
-        assert door.connection.confirmed == [(1, 0), (2, 0), (3, 0x97), (4, 0x97)]
+            setting.kafka.acknowledge(position)
+        assert setting.connection.confirmed == [(1, 0), (2, 0), (3, 0x97), (4, 0x97)]
     else:
-        assert [packet.packet_id for packet in door.begun] == [1, 2]
-        assert door.connection.confirmed == []  # PUBRECs keep the order of the publishes
+        assert [packet.packet_id for packet in setting.events] == [1, 2]
+        assert setting.connection.confirmed == []  # PUBRECs keep the order of the publishes
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
 async def test_and_ends_the_connection_of_an_older_client(qos: int) -> None:
-    door = Door()
-    door.connection.version = ProtocolVersion.V3_1_1
-    door.connection.incoming = (Rate([Window(1, 3_600)]),)
-    door.publish(1 if qos else 0, qos)
-    assert (door.connection.ended_for, len(door.waiting)) == (None, 1)
-    door.publish(2 if qos else 0, qos)
-    assert door.connection.ended_for == ReasonCode.QUOTA_EXCEEDED
-    door.publish(3, 1)  # behind it, in the same bytes
-    assert (len(door.waiting), door.counters.publishes_over_rate) == (1, 1)
+    setting = Setting()
+    setting.connection.version = ProtocolVersion.V3_1_1
+    setting.connection.incoming = (Rate([Window(1, 3_600)]),)
+    setting.publish(1 if qos else 0, qos)
+    assert (setting.connection.ended_for, len(setting.waiting)) == (None, 1)
+    setting.publish(2 if qos else 0, qos)
+    assert setting.connection.ended_for == ReasonCode.QUOTA_EXCEEDED
+    setting.publish(3, 1)  # behind it, in the same bytes
+    assert (len(setting.waiting), setting.counters.publishes_over_rate) == (1, 1)
 
 
 async def test_what_rules_deny_counts_as_well() -> None:
-    door = Door()
-    door.connection.incoming = (Rate([Window(1, 3_600)]),)
-    door.connection.permissions = PERMISSIONS
-    door.publish(1, topic="down")
-    door.publish(2, topic="up/c/x")
-    assert door.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED), (2, ReasonCode.QUOTA_EXCEEDED)]
+    setting = Setting()
+    setting.connection.incoming = (Rate([Window(1, 3_600)]),)
+    setting.connection.permissions = PERMISSIONS
+    setting.publish(1, topic="down")
+    setting.publish(2, topic="up/c/x")
+    assert setting.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED), (2, ReasonCode.QUOTA_EXCEEDED)]
 
 
 async def test_later_publishes_do_not_overtake_a_persistent_qos_2_publish():
-    door = Door()
-    door.connection.is_kept = True
+    setting = Setting()
+    setting.connection.is_kept = True
     for packet_id, qos in ((1, 2), (2, 1), (3, 2), (0, 0)):
-        door.publish(packet_id, qos)
-    assert not door.waiting
-    door.logged[0](None, None)
-    assert [held.packet.packet_id for held in door.waiting] == [1, 2]
-    door.logged[1](KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), None)
-    assert [held.packet.packet_id for held in door.waiting] == [1, 2, 0]
-    assert door.counters.refused_publishes == 1
+        setting.publish(packet_id, qos)
+    assert not setting.waiting
+    setting.logged[0](Result())
+    assert [held.packet_id for held in setting.waiting] == [1, 2]
+    setting.logged[1](Result("too large"))
+    assert [held.packet_id for held in setting.waiting] == [1, 2, 0]
+    assert setting.counters.refused_publishes == 1
 
 
 async def test_a_bridge_publishes_only_its_own_state_and_stays_connected_if_it_may_not():
-    door = Door()
-    door.connection.version = ProtocolVersion.V3_1_1
-    own = f"$SYS/broker/connection/{door.connection.client_id}/state"
-    door.publish(1, topic=own)
-    door.publish(2, topic="$SYS/broker/connection/other/state")
-    door.connection.permissions = PERMISSIONS
-    door.publish(3, topic=own)
-    assert [held.packet.packet_id for held in door.waiting] == [1]
-    assert door.connection.ended_for is None
+    setting = Setting()
+    setting.connection.version = ProtocolVersion.V3_1_1
+    own = f"$SYS/broker/connection/{setting.connection.client_id}/state"
+    setting.publish(1, topic=own)
+    setting.publish(2, topic="$SYS/broker/connection/other/state")
+    setting.connection.permissions = PERMISSIONS
+    setting.publish(3, topic=own)
+    assert [held.packet_id for held in setting.waiting] == [1]
+    assert setting.connection.ended_for is None
 
 
 async def test_an_idle_gateway_accepts_a_qos_0_publish_larger_than_the_clients_budget():
-    door = Door()
-    door.ingress._progress_at -= 60
-    door.publish(0, 0, bytes(2 << 20))
-    assert len(door.waiting) == 1
+    setting = Setting()
+    setting.ingress._budgets._progress_at -= 60
+    setting.publish(0, 0, bytes(2 << 20))
+    assert len(setting.waiting) == 1

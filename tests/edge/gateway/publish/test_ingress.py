@@ -1,155 +1,20 @@
-"""Ingress with a Kafka that the test plays: what is confirmed when, and how much may wait."""
+"""When publishes are acknowledged, and how many may wait."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable
-from dataclasses import dataclass
-from types import SimpleNamespace
 from typing import cast
 
 import pytest
 from confluent_kafka import KafkaError
 
-from contracts.headers import Headers
-from coordinator.retained.writing import RetainedWriter
-from coordinator.subscriptions.pending_routes import PendingRoutes
+from contracts.link.port import FENCED, Result
+from contracts.session_event import ExchangeConfirmed, ExchangeReleased
 from edge.gateway.connections.connection import Connection
-from edge.gateway.limits.rate import Rate
-from edge.gateway.publish.ingress import Held, Ingress
+from edge.gateway.publish.budgets import Budgets
 from edge.mqtt.packets import Publish
-from edge.mqtt.properties import NO_PROPERTIES, Properties
-from edge.mqtt.protocol import ProtocolVersion
+from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from edge.mqtt.states import State
-from identity.rules import Permissions
-from kafkaio.appender import Appender
-from telemetry.counters import Counters
-
-
-class PlayedKafka:
-    """An appender whose acknowledgements the test gives."""
-
-    def __init__(self) -> None:
-        self.appended: list[tuple[bytes | None, Headers, Callable[..., None]]] = []
-        self.places: list[tuple[str, int, bytes]] = []
-        self.is_full = False
-        self.room: list[Callable[[], None]] = []
-
-    def append(
-        self, topic: str, value: bytes | None, key: bytes, headers: Headers, durable: Callable[..., None],
-        partition: int = -1,
-    ) -> None:  # fmt: skip
-        assert (topic, key) != ("", b"")
-        self.places.append((topic, partition, key))
-        if self.is_full:
-            raise BufferError
-        self.appended.append((value, headers, durable))
-
-    def enqueue(self, *record):
-        if self.is_full:
-            self.room.append(lambda: self.append(*record))
-        else:
-            self.append(*record)
-
-    def when_room(self, resume: Callable[[], None]) -> None:
-        self.room.append(resume)
-
-    def acknowledge(
-        self, position: int, error: KafkaError | None = None, place: tuple[int, int] | None = None
-    ) -> None:
-        self.appended[position][2](error, PlayedReport(*(place or (0, position))))
-
-
-@dataclass
-class PlayedReport:
-    """Where Kafka has a record."""
-
-    at_partition: int
-    at_offset: int
-
-    def partition(self) -> int:
-        return self.at_partition
-
-    def offset(self) -> int:
-        return self.at_offset
-
-
-class PlayedConnection:
-    """A connection that notes what it is told."""
-
-    def __init__(self) -> None:
-        self.client_id = "c"
-        self.headers: Headers = [("client-id", b"c")]
-        self.held_bytes = 0
-        self.is_given_up = False
-        self.is_kept = False
-        self.is_will_left = False
-        self.will: Publish | None = None
-        self.permissions: Permissions | None = None
-        self.incoming: tuple[Rate, ...] = ()
-        self.state = State.CONNECTED
-        self.ended_for: int | None = None
-        self.handle = SimpleNamespace(id="handle")
-        self.settled = None
-        self.version = ProtocolVersion.V5
-        self.unconfirmed: deque[Held] = deque()
-        self.confirmed: list[tuple[int, int]] = []
-        self.is_reading = True
-        self.core = self
-
-    def confirm_publish(self, packet_id: int, reason: int = 0) -> None:
-        self.confirmed.append((packet_id, reason))
-
-    def disconnect(self, reason: int) -> None:
-        self.state = State.CLOSED
-        self.ended_for = reason
-
-    def changed(self) -> None:
-        pass
-
-    react = changed
-
-    def pause_reading(self) -> None:
-        self.is_reading = False
-
-    def resume_reading(self) -> None:
-        self.is_reading = True
-
-
-class Setting:
-    """An ingress between the two, with the barrier in the test's hand."""
-
-    def __init__(self, max_held: int = 1 << 20, **options) -> None:
-        self.kafka, self.connection, self.counters = PlayedKafka(), PlayedConnection(), Counters()
-        self.fresh = PendingRoutes()
-        self.waiting: list[Held] = []
-        self.ingress = Ingress(
-            "publishes", cast(Appender, self.kafka), self.fresh, self.counters, max_held,
-            **options,
-        )  # fmt: skip
-        self.ingress.through(self.waiting.append)
-        self.ingress.retaining = RetainedWriter("retained", cast(Appender, self.kafka), lambda: {0: 5, 1: 6})
-
-    def publish(
-        self,
-        packet_id: int,
-        qos: int = 1,
-        payload: bytes = b"",
-        topic: str = "t",
-        properties: Properties = NO_PROPERTIES,
-        *,
-        retain: bool = False,
-    ) -> None:
-        packet = Publish(topic, payload, qos, retain, packet_id=packet_id, properties=properties)
-        self.submit(packet)
-
-    def submit(self, packet: Publish) -> None:
-        self.ingress.submit(cast(Connection, self.connection), packet)
-
-    def release(self) -> None:
-        self.ingress.release(self.waiting[:])
-        self.waiting.clear()
+from tests.edge.gateway.publish.harness import Setting
 
 
 @pytest.fixture
@@ -201,7 +66,7 @@ async def test_a_will_names_its_connection(setting: Setting, qos: int) -> None:
     setting.publish(7, payload=b"7")
     setting.connection.will = Publish("t", b"gone", qos=qos)
     setting.ingress.submit(cast(Connection, setting.connection), setting.connection.will)
-    setting.fresh.add(0, 0, "t", "gw1")
+    setting.routes.add(0, 0, "t", "gw1")
     setting.release()
     names = [[name for name, _ in headers] for _, headers, _ in setting.kafka.appended]
     assert names == [
@@ -278,7 +143,7 @@ async def test_what_kafka_can_never_take_is_refused_and_what_follows_flows(setti
 
 async def test_fresh_routes_are_matched_at_the_barrier_and_stand_last(setting: Setting) -> None:
     setting.publish(1, topic="a/b")
-    setting.fresh.add(0, 7, "a/+", "gw2")  # arrives while the publish waits: the barrier's very purpose
+    setting.routes.add(0, 7, "a/+", "gw2")  # arrives while the publish waits: the barrier's very purpose
     setting.release()
     assert setting.kafka.appended[0][1] == [
         ("client-id", b"c"),
@@ -308,7 +173,7 @@ async def test_while_kafka_stalls_qos_0_gives_way(monkeypatch: pytest.MonkeyPatc
     for _ in range(9):
         setting.publish(0, qos=0)
     assert setting.counters.dropped_publishes == 0
-    monkeypatch.setattr(Ingress, "_is_stalled", property(lambda _: True))
+    monkeypatch.setattr(Budgets, "_is_stalled", property(lambda _: True))
     setting.publish(0, qos=0)
     setting.publish(1, qos=1)
     assert setting.counters.dropped_publishes == 1
@@ -316,17 +181,17 @@ async def test_while_kafka_stalls_qos_0_gives_way(monkeypatch: pytest.MonkeyPatc
 
 
 async def test_what_is_to_be_retained_is_confirmed_when_both_logs_have_it(setting: Setting) -> None:  # I9
-    setting.fresh.add(0, 7, "t", "gw2")
+    setting.routes.add(0, 7, "t", "gw2")
     setting.connection.is_kept = True
-    confirmed: list[int] = []
-    setting.ingress.confirmed = lambda _, packet_id: confirmed.append(packet_id)
     setting.publish(1, qos=2, payload=b"x", retain=True)
     setting.publish(2)
+    setting.logged[0](Result())
     setting.release()
     setting.kafka.acknowledge(1)
     setting.kafka.acknowledge(0, place=(3, 42))
     assert not setting.connection.confirmed
-    assert not confirmed
+    assert setting.events[1:] == []
+    assert ("packet-id", b"1") in setting.kafka.appended[0][1]
     [_, _, (value, headers, _)] = setting.kafka.appended
     assert value == b"x"
     assert headers == [
@@ -338,7 +203,7 @@ async def test_what_is_to_be_retained_is_confirmed_when_both_logs_have_it(settin
     ]
     setting.kafka.acknowledge(2)
     assert setting.connection.confirmed == [(1, 0), (2, 0)]
-    assert confirmed == [1]
+    assert setting.events[1:] == [ExchangeConfirmed("handle", 1)]
     assert setting.ingress.held_bytes == 0
 
 
@@ -353,7 +218,7 @@ async def test_an_empty_payload_is_a_tombstone_and_a_will_is_retained_as_well(se
     assert not setting.connection.held_bytes
 
 
-async def test_what_was_not_published_is_not_retained(setting: Setting) -> None:  # P12
+async def test_what_was_not_published_is_not_retained(setting: Setting) -> None:
     setting.publish(1, retain=True)
     setting.publish(2, retain=True)
     setting.publish(3, retain=True)
@@ -381,3 +246,49 @@ async def test_retained_records_keep_the_order_of_the_publishes_when_the_queue_i
         resume()
     retained = [(value, dict(headers)["id"]) for value, headers, _ in setting.kafka.appended[3:]]
     assert retained == [(b"1", b"0:0"), (b"2", b"0:1"), (b"3", b"0:2")]
+
+
+async def test_a_freeze_is_detected_before_the_append(setting):
+    setting.publish(1, qos=2)
+    setting.watchdog.check = lambda: setattr(setting.connection, "is_given_up", True)
+    setting.release()
+    assert (setting.kafka.appended, setting.connection.confirmed, setting.ingress.held_bytes) == ([], [], 0)
+
+
+async def test_nothing_is_acknowledged_from_a_fenced_publish_on():
+    setting = Setting(is_remote=True)
+    for packet_id in (1, 2, 3):
+        setting.publish(packet_id, qos=2)
+    for message, result in zip(setting.link.published, (Result(), Result(*FENCED), Result()), strict=True):
+        message.settle(result)
+    assert setting.connection.confirmed == [(1, 0)]
+    assert setting.ingress.held_bytes == setting.counters.refused_publishes == 0
+
+
+async def test_a_stalled_link_loses_nothing_within_the_budget(monkeypatch):
+    monkeypatch.setattr(Budgets, "_is_stalled", True)
+    setting = Setting(is_remote=True)
+    for number in range(1, 51):
+        setting.publish(0, qos=0)
+        setting.publish(number)
+    assert (len(setting.link.published), setting.connection.is_reading) == (100, True)
+    assert not setting.connection.confirmed
+    for message in setting.link.published:
+        message.settle(Result())
+    assert setting.connection.confirmed == [(number, 0) for number in range(1, 51)]
+
+
+async def test_an_exchange_floor_is_above_messages_that_other_nodes_appended(setting):
+    setting.connection.is_kept = True
+    for packet_id, end in ((1, 10), (2, 500)):
+        setting.end = end
+        setting.publish(packet_id, qos=2)
+    assert [event.floor for event in setting.events] == [10, 500]
+
+
+@pytest.mark.parametrize(("result", "released"), [(Result(), [7]), (FENCED, [])])
+async def test_pubcomp_waits_until_the_release_is_logged(setting, result, released):
+    setting.pipeline.release(setting.connection, 7)
+    assert (setting.events, setting.connection.released) == ([ExchangeReleased("handle", 7)], [])
+    setting.logged[0](result)
+    assert setting.connection.released == released

@@ -4,16 +4,14 @@ import pytest
 
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.partitioner import partition_of
-from contracts.session_event import ExchangeBegun
 from contracts.session_record import KeptWill
 from contracts.will_record import Will as StoredWill
 from coordinator.sessions.effects import PublishWill
 from coordinator.sessions.will_publications import WillPublications
-from edge.gateway.sessions.requests import Requests
 from edge.mqtt.packets import Will
 from kafkaio.ordering import propose_rules
 from kafkaio.transactions import fencing_producer, transaction
-from tests.coordinator.publishing.test_publications import records
+from tests.coordinator.publishing.test_batch_publisher import batch_publisher, begun_exchanges, records
 from tests.live.peers import V3_1_1, Peer, eventually
 
 pytestmark = pytest.mark.live
@@ -36,13 +34,6 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
     assert BY_RULE[BIRTH] not in BY_TOPIC.values()
     if expected is BY_RULE:
         propose_rules(cluster.kafka, cluster.topics, DEFAULT_RULES)
-    events, send = [], Requests.send
-
-    def record_event(requests, client_id, event, *rest):
-        events.append(event)
-        send(requests, client_id, event, *rest)
-
-    monkeypatch.setattr(Requests, "send", record_event)
     gateway, address = await start("gw1")
     node = await Peer.connect(address, V3_1_1, clean_start=False, will=Will(DEATH, b"x", 1))
     await node.publish(f"$delayed/1/{COMMAND}", "x")
@@ -52,13 +43,13 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
     await eventually(lambda: gateway.counters.delayed_published, "the delayed message")
     await eventually(lambda: DEATH in published(cluster), "the will")
     assert published(cluster) == expected
-    assert [one.source_partition for one in events if isinstance(one, ExchangeBegun)] == [expected[DATA]]
+    assert [one.source_partition for one in begun_exchanges(cluster)] == [expected[DATA]]
 
 
 def test_a_lost_gateways_will_is_written_and_found_by_the_rule(cluster):
-    wills = WillPublications(cluster.kafka, cluster.topics, PARTITIONER)
+    wills = WillPublications(cluster.kafka, cluster.topics, PARTITIONER, batch_publisher(cluster))
     lost = [PublishWill("node", KeptWill("connection", StoredWill(DEATH, b"x"), begun_at_ms=0))]
     with transaction(fencing_producer(cluster.kafka, cluster.topics.prefix)) as writing:
         wills.write(writing, wills.prepare(lost))
-    assert wills.prepare(lost).publications == []
+    assert wills.prepare(lost).unpublished == []
     assert published(cluster) == {DEATH: BY_RULE[DEATH]}

@@ -12,6 +12,7 @@ from contracts.route_table import DEVICE
 from contracts.session_event import ConnectRequested
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
+from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt import packets
 from edge.mqtt.properties import Properties
 from edge.mqtt.writing import write_packet
@@ -56,14 +57,14 @@ async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
 
 async def test_wills_and_delayed_messages_wait_for_room_in_order(cluster, start):
     gateway, address = await start("gw1")
-    pending = gateway._way_in.ingress._fresh
+    pending = gateway.coordinator.subscriptions.pending
     for number in range(50_000):
         pending.add(0, number, "fleet", f"{number:036}", DEVICE)
     peer, other = await Peer.connect(address), await Peer.connect(address)
     await peer.publish("$delayed/0/fleet", "first")
     await peer.publish("$delayed/0/fleet", "second", qos=0)
     will = Will("fleet", b"will", (QOS_HEADERS[1],))
-    gateway._requests.send(
+    SessionEvents(gateway.edge.context.link).send(
         "lost", ConnectRequested("gone", "boot", "c", True, 0, 5, "DEVICE", epoch_ms(), will=will)
     )
     with closing(Log(cluster.kafka, cluster.topics.delayed)) as delayed:

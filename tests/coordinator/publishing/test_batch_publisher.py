@@ -1,0 +1,165 @@
+"""A publish, its retained record and its QoS 2 events are committed together."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+from confluent_kafka import Message, Producer
+
+from contracts import delayed_record, publish_record, retained_record, session_event
+from contracts.link.port import InboundMessage
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
+from contracts.retained_record import subscriptions_header
+from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
+from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.delayed_quota import DelayedQuota
+from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.exchange_search import ExchangeSearch
+from coordinator.subscriptions.pending_routes import RoutesTooLargeError
+from kafkaio.clients import new_transactional_producer
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.records import position_of, record_headers
+from kafkaio.transactions import Transaction
+from tests.nodes import Cluster
+
+pytestmark = pytest.mark.live
+
+PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
+READ = subscriptions_header({0: 3, 1: 4})
+ROUTES = publish_record.routes_header([])
+
+
+def publication(topic, value=b"", *, retain=False, exchange=0):
+    headers = [("client-id", b"c"), QOS_HEADERS[2], RETAIN_HEADERS[retain]]
+    return InboundMessage(topic, value, 2, retain, headers, "c", "connection", exchange)
+
+
+def batch_publisher(cluster, delayed_max=0):
+    routes = SimpleNamespace(
+        of=lambda wanted: [RoutesTooLargeError(0) if one[0] == "fleet" else ROUTES for one in wanted],
+        subscriptions_read=READ,
+    )
+    context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
+    return BatchPublisher(context, routes, Delaying(PARTITIONER, DelayedQuota(delayed_max)))
+
+
+def publish(cluster, producer, messages):
+    publisher = batch_publisher(cluster)
+    publisher.write(Transaction(producer), publisher.prepare(messages))
+
+
+def search(cluster, begun):
+    topics = cluster.topics
+    with closing(
+        ExchangeSearch(cluster.kafka, topics, {topics.publishes: 3, topics.delayed: 3})
+    ) as searching:
+        return searching.find(begun)
+
+
+@pytest.fixture
+def producer(cluster: Cluster) -> Iterator[Producer]:
+    producer = new_transactional_producer(cluster.kafka, f"{cluster.topics.prefix}-test")
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    yield producer
+    producer.purge()
+    producer.flush()
+
+
+def records(cluster: Cluster, topic: str) -> list[Message]:
+    """All that is committed, once the transactions' ends stand in each partition."""
+    with Offsets(cluster.kafka, committed=False) as offsets, RangeReader(cluster.kafka) as reader:
+        ends = offsets.ends(topic)
+        return [record for number, end in ends.items() for record in reader.records(topic, number, 0, end)]
+
+
+def begun_exchanges(cluster):
+    found = records(cluster, cluster.topics.session_requests)
+    events = (session_event.decode_event(one.value(), record_headers(one)) for one in found)
+    return [event for event in events if isinstance(event, ExchangeBegun)]
+
+
+def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Producer) -> None:
+    topics = cluster.topics
+    wanted = [
+        publication("a", b"1", retain=True),
+        publication("b", b"2", retain=False),
+        publication("c", b"", retain=True),
+    ]
+    publish(cluster, producer, wanted)
+    producer.commit_transaction(30)
+    published = {message.key(): position_of(message) for message in records(cluster, topics.publishes)}
+    assert published.keys() == {b"a", b"b", b"c"}
+    retained = {
+        message.key(): (
+            retained_record.decode(message.key(), message.value(), record_headers(message)),
+            message.value(),
+        )
+        for message in records(cluster, topics.retained)
+    }
+    assert retained.keys() == {b"a", b"c"}
+    for key, (record, _) in retained.items():
+        assert (record.partition, record.offset) == published[key]
+        assert record.subscriptions_read == (3, 4)
+        assert record.record.routes == ()
+    assert retained[b"a"][1] == b"1"
+    assert retained[b"c"][1] is None  # compaction forgets it
+    assert retained[b"c"][0].is_deletion
+
+
+def test_what_is_rolled_back_is_nowhere(cluster: Cluster, producer: Producer) -> None:
+    publish(cluster, producer, [publication("a", b"1", retain=True, exchange=1)])
+    producer.abort_transaction(30)
+    for topic in (cluster.topics.publishes, cluster.topics.retained, cluster.topics.session_requests):
+        assert not records(cluster, topic)
+
+
+def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
+    delayed = publication("$delayed/9/t", b"2", retain=True, exchange=2)
+    publish(
+        cluster, producer, [publication("t"), publication("t", b"1", exchange=1), publication("t"), delayed]
+    )
+    producer.commit_transaction(30)
+    events = [
+        session_event.decode_event(one.value()) for one in records(cluster, cluster.topics.session_requests)
+    ]
+    assert events[1::2] == [ExchangeConfirmed("connection", 1), ExchangeConfirmed("connection", 2)]
+    source = PARTITIONER.partition(b"t")
+    assert [(one.source_partition, one.floor) for one in events[::2]] == [
+        (source, 1),
+        (delayed_record.SOURCES + source, 0),
+    ]
+    logged = [
+        ("c", InboundExchange(one.packet_id, "begun", one.source_partition, one.floor)) for one in events[::2]
+    ]
+    missing = [
+        ("other", InboundExchange(1, "begun", source, 0)),
+        ("c", InboundExchange(1, "begun", source, 2)),  # a later use of the packet id
+        ("c", InboundExchange(1, "begun", (source + 1) % 3, 0)),
+        ("c", InboundExchange(1, "begun", (source + 2) % 3, 1 << 63)),
+        ("c", InboundExchange(1, "begun", 99, 0)),
+        ("c", InboundExchange(4, "begun", source, 0)),
+    ]
+    found = search(cluster, logged + missing)
+    assert {begun: record.value() for begun, record in found.items()} == {logged[0]: b"1", logged[1]: b"2"}
+    assert not records(cluster, cluster.topics.retained)
+
+
+def test_prepare_rejects_and_postpones_without_side_effects(cluster):
+    publisher = batch_publisher(cluster, delayed_max=1)
+    messages = [publication(topic) for topic in ("$delayed/x/t", "$delayed/1/t", "$delayed/1/t", "fleet")]
+    invalid, accepted, excess, waiting, oversize = publisher.prepare(
+        [*messages, publication("t", bytes(2 << 20))]
+    )
+    assert "write $delayed/<seconds" in invalid.error
+    assert "NETTY_MAX_PAYLOAD_SIZE" in oversize.error
+    assert (accepted.message, excess, waiting) == (messages[1], DELAYED_QUOTA_EXCEEDED, None)
+    assert publisher.prepare(messages)[1].message is messages[1]
+    publisher.write(SimpleNamespace(produce=lambda *_: None), [accepted])
+    assert publisher.prepare(messages)[1] == DELAYED_QUOTA_EXCEEDED

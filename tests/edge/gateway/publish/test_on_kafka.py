@@ -1,0 +1,73 @@
+"""The publish path of a remote edge on a real Kafka, without a router."""
+
+import asyncio
+
+import pytest
+
+from bench.relay import KafkaRelay
+from contracts.link.publishing import GetPublishEnds, RecoverExchanges, SendProbe
+from contracts.probe_record import encode_headers
+from contracts.session_event import InboundExchange
+from edge.mqtt.reason_codes import ReasonCode
+from tests.coordinator.publishing.test_batch_publisher import begun_exchanges, records
+from tests.live.peers import V3_1_1, Peer, eventually
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture
+def relay(cluster):
+    with KafkaRelay(cluster.kafka, round_trip=0) as running:
+        yield running
+
+
+async def ask(node, query):
+    answer = asyncio.get_running_loop().create_future()
+    node.edge.context.link.ask(query, answer.set_result)
+    return await asyncio.wait_for(answer, 60)
+
+
+def published(cluster):
+    return [one for one in records(cluster, cluster.topics.publishes) if one.key() == b"t"]
+
+
+async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
+    await start("c1", role="coordinator", delayed_max=1)
+    edge, address = await start("edge1", role="edge", kafka=relay.bootstrap)
+    peer = await Peer.connect(address)
+    with relay.stalled():
+        publishes = [peer.publish("t", str(n), n % 3, retain=n == 7) for n in range(12)]
+        publishes += [peer.publish("$delayed/999/t", "x") for _ in range(2)]
+        answers = asyncio.gather(*publishes)
+        await eventually(lambda: edge.edge.context.counters.publishes >= 14, "the edge to read them")
+        await peer.client.ping()
+        assert edge.edge.context.counters.durable == 0
+    assert (await answers)[-2:] == [0, ReasonCode.QUOTA_EXCEEDED]
+    ends = (await ask(edge, GetPublishEnds())).ends
+    found = published(cluster)
+    assert [int(one.value()) for one in found] == list(range(12))
+    assert ends[found[-1].partition()] > found[-1].offset()
+
+    await ask(edge, SendProbe())
+    probes = [
+        one
+        for one in records(cluster, cluster.topics.publishes)
+        if one.headers() == encode_headers("edge1", 0)
+    ]
+    assert sorted(one.partition() for one in probes) == [0, 1, 2]
+    peer.client.drop()
+
+
+async def test_a_reused_packet_id_gets_a_floor_above_its_use_on_another_node(cluster, start):
+    _, combined = await start("gw1")
+    edge, remote = await start("edge1", role="edge")
+    for address in (remote, combined):
+        peer = await Peer.connect(address, V3_1_1, client_id="c", clean_start=False)
+        await peer.publish("t", "x", 2)
+        peer.client.drop()
+    (first, second), (earlier, later) = begun_exchanges(cluster), published(cluster)
+    assert first.packet_id == second.packet_id
+    assert first.floor <= earlier.offset() < second.floor <= later.offset()
+    for floor, count in ((second.floor, 1), (later.offset() + 1, 0)):
+        exchange = InboundExchange(second.packet_id, "begun", second.source_partition, floor)
+        assert len((await ask(edge, RecoverExchanges("c", (exchange,)))).exchanges) == count
