@@ -57,7 +57,7 @@ class Locations:
             return
         suffix = _AT + number + _END
         for bucket in self._buckets:
-            if suffix in bucket:
+            if bucket.find(suffix) >= 0:  # faster than `in`
                 yield from (before.rpartition(_END)[2] for before in bucket.split(suffix)[:-1])
 
     def _register(self, location: Location) -> bytes:

@@ -7,7 +7,7 @@ from contracts import retained_record
 from contracts.publish_record import PublishRecord
 from contracts.retained_view import RetainedView, Verdict
 from coordinator.retained.compaction import compact_retained
-from coordinator.subscriptions.tail import compact_subscriptions
+from coordinator.subscriptions.state import compact_subscriptions
 from kafkaio import Message
 
 

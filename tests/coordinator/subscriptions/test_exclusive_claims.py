@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from coordinator.subscriptions.exclusive_claims import CLAIMED, HELD, ExclusiveClaims
+from contracts.subscription_record import CLAIMED, HELD
+from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
 
 FILTER = "$exclusive/a"
 
@@ -27,21 +27,17 @@ def read_all(claims: ExclusiveClaims, records: list[Record]) -> ExclusiveClaims:
 
 
 def test_the_first_holds_it_until_its_end() -> None:
-    outcomes: list[tuple[str, bool]] = []
     claims = ExclusiveClaims()
-
-    def expect(client: str) -> Callable[[bool], None]:
-        return lambda holds: outcomes.append((client, holds))
-
-    for client in "ab":
-        claims.await_claim(client, FILTER, expect(client))
-    read_all(claims, [("a", CLAIMED), ("b", CLAIMED), ("a", HELD), ("b", None)])
-    assert claims.holder(FILTER) == "a"
-    claims.await_claim("a", FILTER, expect("a"))
-    read_all(claims, [("a", CLAIMED), ("a", None)])
-    claims.await_claim("b", FILTER, expect("b"))
-    read_all(claims, [("b", CLAIMED)])
-    assert outcomes == [("a", True), ("b", False), ("a", True), ("b", True)]
+    log = [
+        ("a", CLAIMED),
+        ("b", CLAIMED),
+        ("a", HELD),
+        ("b", None),
+        ("a", CLAIMED),
+        ("a", None),
+        ("b", CLAIMED),
+    ]
+    assert [read_all(claims, [record]).holder(FILTER) for record in log] == [*"aaaaa", None, "b"]
 
 
 def test_other_filters_are_none_of_its_business() -> None:
@@ -67,7 +63,7 @@ class Cluster(RuleBasedStateMachine):
         self.log: list[Record] = []
         self.nodes: list[Node] = []
         self.home: dict[str, Node] = {}
-        self.asking: set[str] = set()
+        self.asking: dict[str, int] = {}
         self.holding: set[str] = set()
 
     @initialize(count=st.integers(1, 3))
@@ -79,24 +75,29 @@ class Cluster(RuleBasedStateMachine):
     def subscribe(self, client: str) -> None:
         if client in self.asking:
             return  # its packets wait their turn
-        self.asking.add(client)
-
-        def told(holds: bool) -> None:
-            self.asking.discard(client)
-            if holds:
-                self.holding.add(client)
-                self.log.append((client, HELD))
-            else:
-                assert client not in self.holding, "a renewal never fails"
-                self.log.append((client, None))
-
-        self.home[client].claims.await_claim(client, FILTER, told)
         self.log.append((client, CLAIMED))
+        self.asking[client] = len(self.log)
+
+    @rule(client=st.sampled_from(["c0", "c1", "c2", "c3"]))
+    def decide(self, client: str) -> None:
+        """At any time after its node has read the claim."""
+        if client not in self.asking or self.home[client].position < self.asking[client]:
+            return
+        del self.asking[client]
+        holder = self.home[client].claims.holder(FILTER)
+        assert holder == client or client not in self.holding, "a renewal never fails"
+        if holder is None:
+            self.subscribe(client)
+        elif holder == client:
+            self.holding.add(client)
+            self.log.append((client, HELD))
+        else:
+            self.log.append((client, None))
 
     @rule(data=st.data())
-    @precondition(lambda self: self.holding - self.asking)
+    @precondition(lambda self: self.holding - self.asking.keys())
     def unsubscribe(self, data: Any) -> None:
-        client = data.draw(st.sampled_from(sorted(self.holding - self.asking)))
+        client = data.draw(st.sampled_from(sorted(self.holding - self.asking.keys())))
         self.holding.discard(client)
         self.log.append((client, None))
 
@@ -109,12 +110,13 @@ class Cluster(RuleBasedStateMachine):
 
     @rule()
     def settle(self) -> None:
-        while any(node.position < len(self.log) for node in self.nodes):
+        while self.asking or any(node.position < len(self.log) for node in self.nodes):
             for node in self.nodes:
                 rest = self.log[node.position :]
                 node.position = len(self.log)
                 read_all(node.claims, rest)
-        assert not self.asking
+            for client in self.home:
+                self.decide(client)
         holders = {node.claims.holder(FILTER) for node in self.nodes}
         expected: set[str | None] = {*self.holding} or {None}
         assert holders == expected

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
 from contracts import subscription_record
 from contracts.kafka_topics import subscription_partition
+from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
 from contracts.publish_record import RouteHit
 from contracts.route_table import DEVICE, NODE
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRecord
-from coordinator.subscriptions.pending_routes import PendingRoutes
-from coordinator.subscriptions.tail import SubscriptionTail
+from coordinator.logs import Logs
+from coordinator.services import Services
+from coordinator.subscriptions.service import SubscriptionService
+from edge.gateway.subscriptions.replies import ask
 from kafkaio.appender import Appender
-from kafkaio.barrier import LogBarrier
 from telemetry.counters import Counters
+from tests.links import FakeLink
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,25 +35,23 @@ class Setting:
 
     def __init__(self, cluster: Cluster, node: str = "gw1") -> None:
         self.topic = cluster.topics.subscriptions
-        self.fresh, self.counters = PendingRoutes(), Counters()
-        self.appender = Appender(cluster.kafka)
-        self.ended: list[tuple[str, str]] = []
-        self.tail = SubscriptionTail(
-            cluster.kafka, self.topic, 2, node, self.fresh, self.counters,
-            ended=lambda *subscription: self.ended.append(subscription),
-        )  # fmt: skip
-        self.released: asyncio.Queue[str] = asyncio.Queue()
-        self.barrier: LogBarrier[str] = LogBarrier(
-            cluster.kafka,
-            self.topic,
-            2,
-            self.tail,
-            self.release,
+        self.counters, self.appender, services = Counters(), Appender(cluster.kafka), Services()
+        context = SimpleNamespace(
+            kafka=cluster.kafka,
+            topics=cluster.topics,
+            counters=self.counters,
+            partitions={self.topic: 2},
+            services=services,
+            logs=Logs(cluster.topics, 2, self.appender),
         )
+        self.service = SubscriptionService(context)
+        self.tail, self.pending = self.service.tail, self.service.pending
+        self.link, self.contradicted = FakeLink(services, node=node), []
+        self.link.listen(SubscriptionsContradicted, lambda event: self.contradicted.extend(event.keys))
+        self.released: asyncio.Queue[str] = asyncio.Queue()
 
-    def release(self, items: list[str]) -> None:
-        for item in items:
-            self.released.put_nowait(item)
+    def enter(self, item: str) -> None:
+        self.service._barrier.enter(lambda: self.released.put_nowait(item))
 
     async def append(self, key: bytes, value: bytes | None, filter: str) -> None:
         durable = asyncio.get_running_loop().create_future()
@@ -68,12 +70,11 @@ class Setting:
         await self.append(subscription_record.encode_key(client_id, filter), None, filter)
 
     async def caught_up(self) -> None:
-        self.barrier.enter("caught up")
+        self.enter("caught up")
         assert await self.released.get() == "caught up"
 
-    def stop(self) -> None:
-        self.barrier.stop()
-        self.tail.stop()
+    async def stop(self) -> None:
+        await self.service.stop()
         self.appender.flush(120)
 
 
@@ -82,21 +83,21 @@ async def test_an_item_waits_for_all_that_was_durable_before_it(cluster: Cluster
     setting.tail.start()
     for number in range(50):  # each round: durable, enter, released; never released before the tail has it
         await setting.subscribe(f"c{number}", f"t/{number}")
-        setting.barrier.enter(str(number))
+        setting.enter(str(number))
         assert await setting.released.get() == str(number)
-        assert setting.fresh.match(f"t/{number}", 0) == [RouteHit(f"t/{number}", "gw2")]
-    setting.stop()
+        assert setting.pending.match(f"t/{number}", 0) == [RouteHit(f"t/{number}", "gw2")]
+    await setting.stop()
 
 
 async def test_items_are_released_in_order(cluster: Cluster) -> None:
     setting = Setting(cluster)
     setting.tail.start()
     for number in range(1_000):
-        setting.barrier.enter(str(number))
+        setting.enter(str(number))
         if number % 100 == 0:
             await asyncio.sleep(0)
     assert [await setting.released.get() for _ in range(1_000)] == [str(number) for number in range(1_000)]
-    setting.stop()
+    await setting.stop()
 
 
 async def test_nothing_is_released_before_the_tail_reads(cluster: Cluster) -> None:
@@ -110,12 +111,12 @@ async def test_nothing_is_released_before_the_tail_reads(cluster: Cluster) -> No
         known.set()
 
     setting.tail.when_reached = noted  # type: ignore[method-assign]
-    setting.barrier.enter("early")
+    setting.enter("early")
     await known.wait()  # the end is known: one record, which the tail has not read
     assert setting.released.empty()
     setting.tail.start()
     assert await setting.released.get() == "early"
-    setting.stop()
+    await setting.stop()
 
 
 async def test_leftovers_are_this_nodes_live_subscriptions(cluster: Cluster) -> None:
@@ -125,25 +126,33 @@ async def test_leftovers_are_this_nodes_live_subscriptions(cluster: Cluster) -> 
     await setting.unsubscribe("mine", "ended")
     await setting.subscribe("moved", "t", node="gw1")
     await setting.subscribe("moved", "t", node="gw2")
+    await setting.subscribe("persistent", "t", node="gw1", kind=DEVICE_KIND)
     setting.tail.start()
     await setting.caught_up()
-    assert setting.tail.leftovers() == {b"mine\0kept"}
-    assert not setting.tail.leftovers()
-    setting.stop()
+    keys = [b"mine\0kept", b"mine\0ended", b"moved\0t", b"persistent\0t"]
+    assert [key for key in keys if setting.service.is_clean_at("gw1", key)] == keys[:1]
+    for _ in range(2):
+        await ask(setting.link, RemoveLeftovers())
+        await setting.caught_up()
+        assert sum(setting.tail.positions.values()) == 7, "one tombstone"
+        assert not setting.service.is_clean_at("gw1", keys[0])
+    await setting.stop()
 
 
-async def test_what_ends_or_is_said_to_be_elsewhere_is_told(cluster: Cluster) -> None:
-    """For who has the client: a gateway that stood still may have said so long after it had lost it."""
+async def test_a_node_is_notified_of_its_own_subscriptions_only(cluster: Cluster) -> None:
     setting = Setting(cluster)
     setting.tail.start()
     await setting.subscribe("here", "t", node="gw1", kind=DEVICE_KIND)
+    await setting.subscribe("gone", "t", node="gw1")
+    await setting.subscribe("foreign", "t")
+    await setting.unsubscribe("foreign", "t")
     await setting.caught_up()
-    assert setting.ended == []
+    assert setting.contradicted == []
     await setting.subscribe("here", "t", node="gw2", kind=DEVICE_KIND)
     await setting.unsubscribe("gone", "t")
     await setting.caught_up()
-    assert setting.ended == [("here", "t"), ("gone", "t")]
-    setting.stop()
+    assert setting.contradicted == [b"here\0t", b"gone\0t"]
+    await setting.stop()
 
 
 async def test_what_ends_or_becomes_another_kind_is_no_longer_routed_to_the_client_itself(
@@ -155,14 +164,14 @@ async def test_what_ends_or_becomes_another_kind_is_no_longer_routed_to_the_clie
         await setting.subscribe(client_id, "t", qos=1, kind=DEVICE_KIND)
     await setting.unsubscribe("leaves", "t")
     await setting.caught_up()
-    assert set(setting.fresh.match("t", 1)) == {
+    assert set(setting.pending.match("t", 1)) == {
         RouteHit("t", "stays", DEVICE),
         RouteHit("t", "becomes clean", DEVICE),
     }
     await setting.subscribe("becomes clean", "t")
     await setting.caught_up()
-    assert set(setting.fresh.match("t", 1)) == {RouteHit("t", "stays", DEVICE), RouteHit("t", "gw2", NODE)}
-    setting.stop()
+    assert set(setting.pending.match("t", 1)) == {RouteHit("t", "stays", DEVICE), RouteHit("t", "gw2", NODE)}
+    await setting.stop()
 
 
 async def test_poison_is_counted_and_passed_over(cluster: Cluster) -> None:
@@ -177,6 +186,6 @@ async def test_poison_is_counted_and_passed_over(cluster: Cluster) -> None:
     await setting.subscribe("c", "good")
     setting.tail.start()
     await setting.caught_up()
-    assert setting.fresh.match("good", 0) == [RouteHit("good", "gw2")]
+    assert setting.pending.match("good", 0) == [RouteHit("good", "gw2")]
     assert setting.counters.poison_records == 4
-    setting.stop()
+    await setting.stop()

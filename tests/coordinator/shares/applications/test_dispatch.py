@@ -56,10 +56,10 @@ def test_what_goes_into_a_session() -> None:
 def test_whoever_leaves_in_the_middle_of_a_round_waits_for_its_end() -> None:
     members = Members()
     told: list[str] = []
-    members.put(Member("a", 1, "n"))
-    members.put(Member("b", 1, "n"))
-    members.put(Member("b", 2, "n"))
-    with members.round() as chosen:
+    members.put("a", Member("a", 1, "n"))
+    members.put("b", Member("b", 1, "n"))
+    members.put("b", Member("b", 2, "n"))
+    with members.batch() as chosen:
         assert chosen == (Member("a", 1, "n"), Member("b", 2, "n"))
         members.remove("a", lambda: told.append("a"))
         assert told == []

@@ -1,134 +1,173 @@
-"""Subscribing with all around it played: the client, what is retained, and the log, which a test may hold back."""
+"""`Subscribing` and the coordinator's real handlers, with fakes for clients, retained messages and Kafka."""
 
-from __future__ import annotations
-
-from collections.abc import Callable
+import asyncio
 from types import SimpleNamespace
-from typing import Any, cast
 
-from confluent_kafka import Message
-
-from contracts import subscription_record
-from contracts.session_event import SessionEvent
-from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
-from edge.gateway.connections.connection import Connection
-from edge.gateway.settings.denied_filters import DeniedFilters
+from contracts.link.port import Result
+from contracts.link.publishing import GetPublishEnds, PublishEnds
+from contracts.subscription_record import SubscriptionRecord, decode, decode_key, encode_key, encode_value
+from coordinator.services import Services
+from coordinator.subscriptions.requests import SubscriptionRequests
+from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.mqtt import packets
-from edge.mqtt.events import SubscribeReceived
+from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.states import State
 from identity.answers import Rules
 from identity.rules import Permissions
+from telemetry.counters import Counters
+from tests.links import FakeLink
 
-Told = Callable[[None, Message], None]
+
+async def idle():
+    """Run all that is ready; nothing here waits for a timer or a thread."""
+    for _ in range(50):
+        await asyncio.sleep(0)
 
 
 class PlayedClient:
-    """A client with a session, lasting or not, as far as subscribing sees it."""
-
-    def __init__(self, *patterns: str, is_persistent: bool = True) -> None:
-        self.client_id = "c"
-        self.is_given_up = False
+    def __init__(self, *patterns, is_persistent=True):
+        self.client_id, self.id = "c", "handle"
+        self.is_given_up, self.reason, self.answers = False, None, []
         self.handle = SimpleNamespace(
-            id="handle", client_id="c", client_type="DEVICE", is_persistent=is_persistent
+            id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent
         )
-        self.answers: list[list[int]] = []
-        self.core = SimpleNamespace(
-            state=State.CONNECTED, confirm_subscribe=lambda _, reasons: self.answers.append(reasons)
+        self.core = SimpleNamespace(state=State.CONNECTED)
+        self.core.confirm_subscribe = self.core.confirm_unsubscribe = lambda _, codes: self.answers.append(
+            codes
         )
         self.allow(*patterns)
 
-    def allow(self, *patterns: str) -> None:
-        """From now on it may subscribe to what matches these, and nothing else."""
+    def allow(self, *patterns):
         self.permissions = Permissions(Rules(subscribe=patterns), "c", None)
 
-    def changed(self) -> None:
-        """There may be something to send."""
+    def changed(self):
+        pass
+
+    def disconnect_soon(self, reason):
+        self.reason = reason
 
 
-class PlayedRetention:
-    """Nothing is retained."""
+class NothingRetained:
+    wish = asked = ended = left = staticmethod(lambda *_, **__: None)
 
-    def begin(self, connection: Connection) -> SimpleNamespace:
-        """A SUBSCRIBE came."""
+    def begin(self, connection):
         return SimpleNamespace(connection=connection)
 
-    def wish(self, *_: object, is_new: bool) -> None:
-        """One of its filters."""
-
-    def asked(self, _turn: object) -> None:
-        """All of them."""
-
-    def durable(self, _turn: object, _reasons: list[int], acknowledge: Callable[[], None]) -> None:
-        """Their records are there."""
+    def durable(self, _turn, _reasons, acknowledge):
         acknowledge()
 
-    def ended(self, _connection: Connection, _filter: str) -> None:
-        """A subscription is over."""
 
-    def left(self, _connection: Connection) -> None:
-        """A connection is."""
+class FakeCoordinator:
+    def __init__(self):
+        self.state, self.ends = SubscriptionState(Counters()), ()
+        self.restart()
 
+    def restart(self):
+        self.services, self.is_behind, self.waiting = Services(), False, []
+        self._requests = SubscriptionRequests(self.services, self, self.state, self._when_current)
+        self.services.on_query(
+            GetPublishEnds,
+            lambda _peer, _query, answer: self._when_current(lambda: answer(PublishEnds(self.ends))),
+        )
 
-class PlayedLog:
-    """The subscription log; records are durable at once, or when a test says so."""
+    def append(self, _log, key, value, done):
+        self.apply(key, value)
+        asyncio.get_running_loop().call_soon(done, Result())
 
-    def __init__(self) -> None:
-        self.records: list[tuple[str, bool]] = []
-        self.is_held = False
-        self._held: list[Told] = []
+    def apply(self, key, value):
+        if node := self.state.apply(0, 0, key, value):
+            self._requests.contradicted(node, [key])
 
-    def enqueue(
-        self, _topic: str, value: bytes | None, key: bytes, _headers: object, durable: Told, _partition: int
-    ) -> None:  # fmt: skip
-        """As an `Appender`."""
-        _, filter = subscription_record.decode_key(key)
-        self.records.append((filter, value is not None))
-        if self.is_held:
-            self._held.append(durable)
+    def write(self, client_id, filter, node, qos=0, **fields):
+        """Another node's record; without a node, a tombstone."""
+        value = node and encode_value(SubscriptionRecord(client_id, filter, node, qos, **fields))
+        self.apply(encode_key(client_id, filter), value)
+
+    async def catch_up(self):
+        self.is_behind = False
+        while self.waiting:
+            self.waiting.pop(0)()
+        await idle()
+
+    def _when_current(self, callback):
+        if self.is_behind:
+            self.waiting.append(callback)
         else:
-            durable(None, cast(Message, None))
+            callback()
 
-    def let_go(self, count: int) -> None:
-        """The oldest so many of those that were held are durable."""
+
+class LoggingLink(FakeLink):
+    """Records are durable at once, unless the test holds them."""
+
+    def __init__(self, coordinator, is_remote):
+        super().__init__(coordinator.services, is_remote=is_remote)
+        self.records, self.is_held, self.result = [], False, Result()
+        self._coordinator, self._held = coordinator, []
+
+    def append(self, log, key, value, headers=(), done=None, *, connection_id):
+        assert connection_id
+        super().append(log, key, value, headers, done, connection_id=connection_id)
+        self.records.append((decode_key(key)[1], value is not None))
+        self._held.append(self.appended[-1])
+        if not self.is_held:
+            self.let_go(1)
+
+    def let_go(self, count):
         ready, self._held = self._held[:count], self._held[count:]
-        for durable in ready:
-            durable(None, cast(Message, None))
+        for record in ready:
+            if self.result.error is None:
+                self._coordinator.apply(record.key, record.value)
+            record.done(self.result)
+
+    def qos(self, filter):
+        key = encode_key("c", filter)
+        return [one.value and decode(key, one.value).qos for one in self.appended if one.key == key]
+
+
+class Connections(set):
+    def connected(self, client_id):
+        return next((one for one in self if one.client_id == client_id), None)
+
+
+def edge_context(link, *, exclusive):
+    config = SimpleNamespace(
+        node="gw1", denied_filters="nobody", denied_reason=0x87, exclusive_subscriptions=exclusive
+    )
+    return SimpleNamespace(config=config, link=link)
 
 
 class House:
-    """The subscribing of a gateway, gw1, and what it has written and told."""
+    """The node gw1. `told` has its session events."""
 
-    def __init__(self) -> None:
-        self.log = PlayedLog()
-        self.told: list[SessionEvent] = []
-        self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
+    def __init__(self, *, exclusive=False, is_remote=False):
+        self.coordinator = FakeCoordinator()
+        self.log = LoggingLink(self.coordinator, is_remote)
+        self.told, self.local, self.connections = [], LocalSubscriptions(), Connections()
+        self.watchdog = SimpleNamespace(check=lambda: None)
+        parts = self.local, DeduplicationOffsets(), self.connections, self, self.watchdog, NothingRetained()
+        self.subscribing = Subscribing(edge_context(self.log, exclusive=exclusive), *parts)
 
-        async def found(_groups: object) -> dict[str, int]:
-            return {}
-
-        parts: dict[str, Any] = {
-            "appender": self.log,
-            "shares": SimpleNamespace(entities=SimpleNamespace(refused=found)),
-            "retention": PlayedRetention(),
-        }
-        self.subscribing = Subscribing(
-            "subscriptions", 3, "gw1", marks=DeduplicationOffsets(), local=self.local, tell=self._tell,
-            denied=DeniedFilters("nobody"), claims=ExclusiveClaims(), **parts,
-        )  # fmt: skip
-
-    def ask(self, client: PlayedClient, *filters: str) -> None:
-        """A client sends SUBSCRIBE, at QoS 1."""
+    def ask(self, client, *filters):
+        """Send a SUBSCRIBE at QoS 1."""
+        self.connections.add(client)
         wanted = tuple(packets.Subscription(filter, 1) for filter in filters)
-        self.subscribing.subscribe(cast(Connection, client), SubscribeReceived(packets.Subscribe(7, wanted)))
+        self.subscribing.subscribe(client, SubscribeReceived(packets.Subscribe(7, wanted)))
 
-    def subscribe(self, client: PlayedClient, *filters: str) -> list[int]:
-        """The same; returns what SUBACK says."""
+    def subscribe(self, client, *filters):
         self.ask(client, *filters)
         return client.answers.pop()
 
-    def _tell(self, _client_id: str, event: SessionEvent, durable: Callable[..., None]) -> None:
+    def unsubscribe(self, client, *filters):
+        self.subscribing.unsubscribe(client, UnsubscribeReceived(packets.Unsubscribe(8, filters)))
+
+    async def change_coordinator(self):
+        self.coordinator.restart()
+        self.log.change_coordinator(self.coordinator.services)
+        await idle()
+
+    def send(self, _client_id, event, done):
         self.told.append(event)
-        durable(None, None)
+        done(Result())

@@ -1,139 +1,113 @@
-"""Claims of this gateway's clients, with a log that the test plays: what is written, and what is undone."""
-
-from __future__ import annotations
-
-import asyncio
-from types import SimpleNamespace
-from typing import cast
+"""Exclusive claims over the link: what is written, and what is undone."""
 
 import pytest
-from confluent_kafka import KafkaError
 
-from contracts.session_event import SessionEvent, Subscription
-from coordinator.subscriptions.exclusive_claims import CLAIMED, HELD, ExclusiveClaims
-from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.exclusive import Exclusive, together, unwrapped
+from contracts.link.port import FENCED, Result
+from contracts.session_event import Granted, Subscribed, Subscription, Unsubscribed
+from contracts.session_subscriptions import ended_together
+from contracts.subscription_record import CLAIMED, HELD
+from edge.gateway.subscriptions.exclusive import unwrapped
 from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from kafkaio.appender import Durable
+from tests.edge.gateway.subscriptions.harness import House, PlayedClient, idle
 
 FILTER = "$exclusive/a"
 
 
-class Client:
-    """What is looked at of a connection."""
-
-    def __init__(self) -> None:
-        self.client_id = "c"
-        self.handle = SimpleNamespace(id="handle")
-        self.core = SimpleNamespace(state=State.CONNECTED)
-        self.reason: ReasonCode | None = None
-
-    def disconnect_soon(self, reason: ReasonCode) -> None:
-        self.reason = reason
+@pytest.fixture
+async def edge():
+    return House(exclusive=True)
 
 
-class House:
-    """A gateway whose log is read when the test says so."""
-
-    def __init__(self, *, is_enabled: bool = True) -> None:
-        self.claims = ExclusiveClaims()
-        self.done: list[str] = []
-        self.error: KafkaError | None = None
-        self.client = Client()
-        self.exclusive = Exclusive(
-            self.claims, "gw1", self.write, lambda _, s: self.done.append(f"serve {s.filter}"),
-            lambda _, filter: self.done.append(f"end {filter}"),
-            lambda _, filter: self.done.append(f"give up {filter}"), self.tell, is_enabled=is_enabled,
-        )  # fmt: skip
-
-    @property
-    def connection(self) -> Connection:
-        return cast(Connection, self.client)
-
-    def write(self, _: Connection, subscription: Subscription, durable: Durable) -> None:
-        self.done.append(f"write {subscription.filter} {subscription.qos}")
-        durable(self.error, None)  # type: ignore[arg-type] # nobody looks at it
-
-    def tell(self, _: str, event: SessionEvent, durable: Durable) -> None:
-        self.done.append(type(event).__name__)
-        durable(None, None)  # type: ignore[arg-type]
-
-    async def claim(self, *held: str) -> asyncio.Task[object]:
-        task: asyncio.Task[object] = asyncio.ensure_future(
-            self.exclusive.refused(self.connection, held, [FILTER, FILTER])
-        )
-        for _ in range(5):
-            await asyncio.sleep(0)
-        return task
+@pytest.fixture
+def client():
+    return PlayedClient(".*", is_persistent=False)
 
 
-async def test_who_wins_holds_and_says_so() -> None:
-    house = House()
-    task = await house.claim()
-    assert house.done == ["Subscribed", f"write {FILTER} {CLAIMED}"]  # the owner knows of it first
-    assert not task.done()
-    house.claims.read("c", FILTER, CLAIMED)
-    assert await task == {}
-    assert house.done[2:] == [f"serve {FILTER}", f"write {FILTER} {HELD}"]
-    house.done.clear()
-    assert await (await house.claim(FILTER)) == {}  # renewed
-    assert house.done == []
+async def claim(edge, client):
+    """Subscribe, and stop when the claim is durable but not decided."""
+    edge.coordinator.is_behind = True
+    edge.ask(client, FILTER, FILTER)
+    await idle()
 
 
-async def test_who_loses_leaves_nothing() -> None:
-    house = House()
-    house.claims.read("other", FILTER, CLAIMED)
-    task = await house.claim()
-    house.claims.read("c", FILTER, CLAIMED)
-    assert await task == {FILTER: ReasonCode.QUOTA_EXCEEDED}
-    assert house.done[2:] == [f"end {FILTER}", "Unsubscribed"]
-    assert house.claims.holder(FILTER) == "other"
+async def test_the_winner_marks_its_claim_as_held(edge, client):
+    await claim(edge, client)
+    assert [type(event) for event in edge.told] == [Subscribed]
+    assert (edge.log.qos(FILTER), client.answers) == ([CLAIMED], [])
+    await edge.coordinator.catch_up()
+    assert sorted(edge.local.filters(client)) == [FILTER, "a"]
+    await claim(edge, client)
+    assert (edge.log.qos(FILTER), client.answers) == ([CLAIMED, HELD], [[1, 1]] * 2)
 
 
-async def test_nor_does_who_leaves_meanwhile_though_it_has_won() -> None:
-    house = House()
-    task = await house.claim()
-    house.client.core.state = State.CLOSED
-    house.claims.read("c", FILTER, CLAIMED)
-    await task
-    assert house.done[2:] == [f"end {FILTER}", "Unsubscribed"]
+@pytest.mark.parametrize("cause", ["taken", "closed", "rejected"])
+async def test_a_failed_claim_leaves_nothing(edge, client, cause):
+    if cause == "taken":
+        edge.coordinator.write("other", FILTER, "gw2")
+    edge.log.result = Result("too large" if cause == "rejected" else None)
+    await claim(edge, client)
+    if cause == "closed":
+        client.core.state = State.CLOSED
+    await edge.coordinator.catch_up()
+    assert client.answers == [[ReasonCode.QUOTA_EXCEEDED] * 2]
+    assert edge.log.records == [(FILTER, True), (FILTER, False)]
+    assert [type(event) for event in edge.told] == [Subscribed, Unsubscribed]
+    assert edge.coordinator.state.claims.holder(FILTER) == ("other" if cause == "taken" else None)
 
 
-async def test_nor_what_kafka_does_not_take() -> None:
-    house = House()
-    house.error = KafkaError(KafkaError.MSG_SIZE_TOO_LARGE)
-    assert await (await house.claim()) == {FILTER: ReasonCode.QUOTA_EXCEEDED}
-    assert house.done[2:] == [f"end {FILTER}", "Unsubscribed"]
+async def test_a_claim_is_repeated_if_the_holder_has_just_left(edge, client):
+    edge.coordinator.write("other", FILTER, "gw2")
+    await claim(edge, client)
+    edge.coordinator.write("other", FILTER, None)
+    await edge.coordinator.catch_up()
+    assert (edge.log.qos(FILTER), client.answers) == ([CLAIMED, CLAIMED, HELD], [[1, 1]])
+
+
+async def test_a_new_coordinator_decides_an_open_claim(edge, client):
+    await claim(edge, client)
+    await edge.change_coordinator()
+    assert client.answers == [[1, 1]]
+
+
+async def test_a_fenced_claim_is_not_answered(edge, client):
+    edge.log.result = FENCED
+    await claim(edge, client)
+    assert (client.answers, len(edge.local)) == ([], 0)
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
-async def test_a_session_that_goes_on_claims_again(is_lost: bool) -> None:
-    house = House()
-    house.claims.read("other" if is_lost else "c", FILTER, HELD)
-    house.exclusive.claim_again(house.connection, FILTER)
-    await asyncio.sleep(0)
-    assert house.done == [f"write {FILTER} {CLAIMED}"]
-    house.claims.read("c", FILTER, CLAIMED)
-    for _ in range(3):
-        await asyncio.sleep(0)
-    assert house.done[1:] == [f"give up {FILTER}" if is_lost else f"write {FILTER} {HELD}"]
-    assert house.client.reason == (ReasonCode.QUOTA_EXCEEDED if is_lost else None)
+async def test_a_resumed_session_claims_again(edge, client, is_lost):
+    edge.coordinator.write("other" if is_lost else "c", FILTER, "gw2", HELD)
+    edge.subscribing.resume(client, Granted("c", "handle", True, 60, (Subscription(FILTER, HELD),)), list)
+    await idle()
+    assert edge.log.qos(FILTER) == [CLAIMED, None if is_lost else HELD]
+    assert client.reason == (ReasonCode.QUOTA_EXCEEDED if is_lost else None)
 
 
-async def test_switched_off_nothing_is_claimed() -> None:
-    house = House(is_enabled=False)
-    assert await (await house.claim()) == {FILTER: ReasonCode.TOPIC_FILTER_INVALID}
-    assert house.done == []
+async def test_an_unsubscribe_during_a_renewal_frees_the_filter(edge, client):
+    edge.coordinator.is_behind = True
+    edge.subscribing.resume(client, Granted("c", "handle", True, 60, (Subscription(FILTER, HELD),)), list)
+    await idle()
+    edge.unsubscribe(client, FILTER)
+    await edge.coordinator.catch_up()
+    assert (edge.log.qos(FILTER), client.reason) == ([CLAIMED, None], None)
 
 
-def test_what_was_won_goes_on_under_its_plain_filter() -> None:
+async def test_nothing_is_claimed_while_disabled(client):
+    edge = House()
+    await claim(edge, client)
+    assert client.answers == [[ReasonCode.TOPIC_FILTER_INVALID] * 2]
+    assert edge.log.records == edge.told == []
+
+
+def test_messages_come_by_the_plain_filter():
     assert unwrapped(Wanted(FILTER, 2)) == unwrapped(Wanted("a", 2)) == Wanted("a", 2)
 
 
-def test_the_two_end_together() -> None:
+def test_the_two_end_together():
     for filter in ("a", FILTER):
-        assert together(filter, ["a", FILTER]) == ("a", FILTER)
-    assert together("a", ["a"]) == ("a",)
-    assert together(FILTER, ["a"]) == (FILTER,)
+        assert ended_together(filter, ["a", FILTER]) == ("a", FILTER)
+    assert ended_together("a", ["a"]) == ("a",)
+    assert ended_together(FILTER, ["a"]) == (FILTER,)

@@ -1,0 +1,118 @@
+"""An edge that does not read the subscription log: contradictions, leftovers, fencing and floors."""
+
+import pytest
+
+from contracts.link.port import FENCED, Result
+from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
+from edge.mqtt.packets import Subscription
+from tests.edge.gateway.subscriptions.harness import House, PlayedClient, idle
+
+MANY = [f"f/{number}" for number in range(2_500)]
+
+
+@pytest.fixture
+def client():
+    return PlayedClient(".*")
+
+
+@pytest.mark.parametrize(("node", "online"), [(None, True), ("gw2", True), ("gw1", False)])
+async def test_a_contradicted_subscription_is_rewritten(client, node, online):
+    edge = House()
+    edge.subscribe(client, "t")
+    edge.coordinator.write("c", "t", node, online=online)
+    await idle()
+    assert edge.log.qos("t") == [1, 1]
+
+
+async def test_a_node_that_has_stalled_rewrites_nothing(client):
+    edge = House()
+    edge.subscribe(client, "t")
+    edge.watchdog.check = lambda: setattr(client, "is_given_up", True)
+    edge.coordinator.write("c", "t", "gw2")
+    await idle()
+    assert edge.log.qos("t") == [1]
+
+
+async def test_foreign_subscriptions_cause_no_events():
+    edge, events = House(), []
+    edge.log.listen(SubscriptionsContradicted, events.append)
+    for node in ("gw2", "gw3", None):
+        edge.coordinator.write("other", "t", node)
+    await idle()
+    assert events == []
+
+
+async def test_contradictions_during_a_coordinator_change_are_found(client):
+    edge = House()
+    edge.ask(client, *MANY)
+    await idle()
+    edge.log.records.clear()
+    edge.coordinator.services.close("gw1")
+    for filter in MANY[::50]:
+        edge.coordinator.write("c", filter, None)
+    await edge.change_coordinator()
+    assert sorted(edge.log.records) == sorted((filter, True) for filter in MANY[::50])
+
+
+async def test_leftovers_are_removed_without_sending_them_to_the_edge():
+    edge, events = House(), []
+    edge.log.listen(SubscriptionsContradicted, events.append)
+    for client_id in MANY:
+        edge.coordinator.write(client_id, "t", "gw1")
+    await edge.subscribing.remove_leftovers()
+    assert not any(edge.coordinator.state.locations.get(f"{one}\0t".encode()) for one in MANY)
+    assert events == []
+
+
+async def test_a_former_coordinator_removes_no_leftovers():
+    edge = House()
+    edge.coordinator.is_behind = True
+    edge.log.ask(RemoveLeftovers(), pytest.fail)
+    edge.coordinator.services.close("gw1")
+    edge.coordinator.write("new", "t", "gw1")
+    await edge.coordinator.catch_up()
+    assert edge.coordinator.state.locations.get(b"new\0t")
+
+
+@pytest.mark.parametrize("send", [House.ask, House.unsubscribe])
+@pytest.mark.parametrize(("result", "answers"), [(FENCED, []), (Result("too large"), [[0x80]])])
+async def test_a_rejected_change_is_answered_unless_fenced(client, send, result, answers):
+    edge, left = House(), []
+    edge.subscribe(client, "t")
+    edge.log.result = result
+    send(edge, client, "t")
+    edge.subscribing.leave(client, False, lambda: left.append(True))
+    await idle()
+    assert (client.answers, left) == (answers, [True])
+
+
+async def test_a_remote_edge_gets_floors_first_and_once_for_all_filters(client):
+    edge = House(is_remote=True)
+    edge.coordinator.is_behind, edge.coordinator.ends = True, (6, 0, 3)
+    edge.ask(client, *MANY)
+    edge.ask(client, "t")
+    await idle()
+    assert (len(edge.coordinator.waiting), edge.log.records) == (1, [])
+    edge.coordinator.waiting.pop()()
+    await idle()
+    assert client.answers == [[1] * len(MANY), [1]]
+    assert edge.local.holders("t")[client].floors == (5, -1, 2)
+
+
+async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
+    edge, later = House(is_remote=True), PlayedClient(".*")
+    edge.coordinator.is_behind = True
+    for one in (client, later):
+        edge.ask(one, "t")
+        await idle()
+    edge.coordinator.waiting.pop(0)()
+    await idle()
+    assert (client.answers, later.answers) == ([[1]], [])
+    await edge.change_coordinator()
+    assert later.answers == [[1]]
+
+
+async def test_automatic_held_and_shared_filters_need_no_query(client):
+    edge = House(is_remote=True)
+    edge.subscribing.subscribe_unasked(client, [Subscription("t")])
+    assert edge.subscribe(client, "t", "$share/g/t") == [1, 1]
