@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -28,7 +27,7 @@ class Locations:
         self._buckets = [_END] * _BUCKETS
         self._numbers: dict[Location, bytes] = {}
         self._locations: dict[bytes, Location] = {}
-        self._counts: Counter[bytes] = Counter()
+        self._occupied: dict[bytes, bytearray] = {}  # by number: a bit for each bucket that has the location
 
     def get(self, key: bytes) -> Location | None:
         """A subscription's location. The key may be any bytes."""
@@ -42,25 +41,25 @@ class Locations:
         if found:
             number, _, rest = rest.partition(_END)
             bucket, previous = bucket + _END + rest, self._locations[number]
-            self._counts[number] -= 1
+            if bucket.find(_AT + number + _END) < 0:
+                self._occupied[number][index // 8] &= ~(1 << index % 8)
         if location is not None:
             number = self._numbers.get(location) or self._register(location)
             bucket += key + _AT + number + _END
-            self._counts[number] += 1
+            self._occupied[number][index // 8] |= 1 << index % 8
         self._buckets[index] = bucket
         return previous
 
     def keys_at(self, location: Location) -> Iterator[bytes]:
-        """The subscriptions at one location. The map may change during the iteration."""
-        number = self._numbers.get(location)
-        if number is None or not self._counts[number]:
-            return
-        suffix = _AT + number + _END
-        for bucket in self._buckets:
-            if bucket.find(suffix) >= 0:  # faster than `in`
-                yield from (before.rpartition(_END)[2] for before in bucket.split(suffix)[:-1])
+        """The subscriptions at one location, without a full scan. The map may change during the iteration."""
+        number = self._numbers.get(location, b"")
+        for byte, bits in enumerate(self._occupied.get(number, b"")):
+            for index in range(8 * byte, 8 * byte + bits.bit_length()):
+                for before in self._buckets[index].split(_AT + number + _END)[:-1]:
+                    yield before.rpartition(_END)[2]
 
     def _register(self, location: Location) -> bytes:
         number = self._numbers[location] = b"%x" % len(self._numbers)
         self._locations[number] = location
+        self._occupied[number] = bytearray(_BUCKETS // 8 + 1)
         return number

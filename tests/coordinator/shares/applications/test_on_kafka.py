@@ -174,6 +174,19 @@ async def test_each_message_goes_to_one_member(
 
 
 @pytest.mark.usefixtures("entity")
+async def test_a_member_on_a_remote_edge(cluster, start, unique):
+    router, members = Router(cluster), Members()
+    _, combined = await start("gw1", application_clients="app.*")
+    _, edge = await start("edge1", application_clients="app.*", role="edge")
+    async with members.member(edge, unique("app")) as remote:
+        for qos in (0, 1):
+            assert router.write(10, qos) == await members.take(10)
+        async with members.member(combined, unique("app")) as local:
+            assert router.write(20) == await members.take(20)
+            assert (len(remote.numbers), len(local.numbers)) == (30, 10)
+
+
+@pytest.mark.usefixtures("entity")
 async def test_with_nobody_connected_it_waits(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:

@@ -1,27 +1,28 @@
 """One client's filters cost linear work, a bounded amount per loop iteration, and few Kafka round trips (I10)."""
 
 import asyncio
-from types import SimpleNamespace
 
 import pytest
 
 from contracts import session_event, subscription_record
-from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, KafkaTopics
-from contracts.publish_record import PublishRecord
-from contracts.retained_record import RetainedRecord
-from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
-from edge.gateway.settings.denied_filters import DeniedFilters
+from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES
+from contracts.link.application_shares import PrepareShare, SharePrepared, ShareRejection
+from contracts.link.port import Result
+from coordinator.subscriptions.requests import SubscriptionRequests
+from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.gateway.subscriptions.retained import service as retention
+from edge.gateway.subscriptions.retained.service import RetainedDelivery
+from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.states import State
 from telemetry.counters import Counters
-from tests.edge.gateway.subscriptions.harness import PlayedClient
-from tests.edge.gateway.subscriptions.retained.test_service import Placed, PlayedBarrier
+from tests.coordinator.retained.fakes import FakeCoordinator
+from tests.edge.gateway.subscriptions.harness import Connections, PlayedClient, edge_context
+from tests.links import FakeLink
 
 COUNT = 1_500
 FILTERS = [f"f/{number}" for number in range(COUNT)]
@@ -52,39 +53,33 @@ class FakeGateway:
     def __init__(self, kind):
         self.client = client = PlayedClient(is_persistent=kind != "clean")
         client.permissions, client.is_kept, client.handle.client_type = None, kind != "clean", kind
-        self.acks, self.events, self.copies, self.in_flight, self.lookups = [], [], [], [], []
+        self.acks, self.events, self.in_flight, self.lookups = [], [], [], []
         client.core.confirm_subscribe = client.core.confirm_unsubscribe = lambda *ack: self.acks.append(ack)
         self.stored, self.ended = set(), []
         self.most_changes = self.most_in_flight = self.round_trips = 0
-        self.local, self.marks, self.claims = (
-            CountingSubscriptions(),
-            DeduplicationOffsets(),
-            ExclusiveClaims(),
-        )
-        self.retention = retention.Retention("", KafkaTopics(), 1, "gw1", self, self.local, Counters(), dict)
-        shares = SimpleNamespace(entities=self)
-        parts = self.marks, self.local, self.send, shares, DeniedFilters(""), self.claims, self.retention
-        self.subscribing = Subscribing("subscriptions", 1, "gw1", self, *parts, exclusive=True)
+        self.local, self.marks = CountingSubscriptions(), DeduplicationOffsets()
+        self.coordinator, self.state = FakeCoordinator(), SubscriptionState(Counters())
+        services = self.coordinator.services
+        SubscriptionRequests(services, None, self.state, lambda callback: callback())
+        services.on_query(PrepareShare, self.prepare)
+        link = FakeLink(services)
+        link.append = self.append
+        retained = RetainedDelivery(link, self.local, Counters(), list)
+        parts = self.local, self.marks, Connections(), self, None, retained
+        self.subscribing = Subscribing(edge_context(link, exclusive=True), *parts)
 
-    async def refused(self, groups):
-        self.lookups.append(groups)
-        return dict.fromkeys(groups, 0x83)
+    def prepare(self, _peer, query, answer):
+        self.lookups.append(query.group)
+        answer(SharePrepared(ShareRejection.NO_TOPIC))
 
-    def enqueue(self, _topic, value, key, _headers, durable, _partition):
-        def written(*report):
-            client_id, filter = subscription_record.decode_key(key)
-            if value is None:
-                self.stored.discard(filter)
-            else:
-                self.stored.add(filter)
-                self.claims.read(client_id, filter, subscription_record.decode(key, value).qos)
-            durable(*report)
+    def append(self, _log, key, value, done, **_):
+        def written(result):
+            change = self.stored.discard if value is None else self.stored.add
+            change(subscription_record.decode_key(key)[1])
+            self.state.apply(0, 0, key, value)
+            done(result)
 
         self.in_flight.append(written)
-
-    def append(self, _topic, value, _key, _headers, durable):
-        self.copies.append(value.decode())
-        self.in_flight.append(durable)
 
     def send(self, _client_id, event, durable):
         self.events.append(event)
@@ -106,15 +101,16 @@ class FakeGateway:
             for _ in range(50):  # Kafka is much slower than the loop
                 self.most_changes, self.local.changes = max(self.most_changes, self.local.changes), 0
                 await asyncio.sleep(0)
-            if not self.in_flight:
+            if not self.in_flight and not self.coordinator.appender.durable:
                 return
             self.round_trips += 1
             self.most_in_flight = max(self.most_in_flight, len(self.in_flight))
+            self.coordinator.appender.acknowledge()
             written, self.in_flight = self.in_flight, []
             for durable in written:
-                durable(None, Placed(0))
+                durable(Result(None, 0, 0))
             if has_retained_loaded:
-                self.retention._barrier.open()
+                self.coordinator.barrier.open()
 
     def assert_paced(self):
         assert self.most_changes <= 2 * BATCH
@@ -124,9 +120,7 @@ class FakeGateway:
 
 
 @pytest.fixture
-async def gateway(request, monkeypatch):
-    monkeypatch.setattr(retention, "LogBarrier", lambda *given: PlayedBarrier(given[-1]))
-    monkeypatch.setattr(retention, "RetainedTail", lambda *_: None)
+async def gateway(request):
     return FakeGateway(getattr(request, "param", "DEVICE"))
 
 
@@ -144,16 +138,14 @@ async def test_large_packets_get_one_acknowledgement_each(gateway):
 @pytest.mark.parametrize("retained", [[], FILTERS], ids=["nothing retained", "all retained"])
 async def test_pipelined_subscribes_share_round_trips(gateway, retained):
     for offset, topic in enumerate(retained):
-        record = PublishRecord(topic, topic.encode(), "p", qos=1)
-        gateway.retention.view.take(RetainedRecord(record, 0, offset), 0)
+        gateway.coordinator.retain(topic, offset, topic.encode())
     for packet_id, filter in enumerate(FILTERS, 1):
         gateway.subscribe([filter], packet_id)
     await gateway.settle()
     assert gateway.acks == [(packet_id, [1]) for packet_id in range(1, COUNT + 1)]
-    assert gateway.copies == retained
+    assert [value.decode() for value in gateway.coordinator.appender.values] == retained
     assert gateway.round_trips <= 6
     assert len(gateway.events) <= 20
-    assert not gateway.retention._keeping._work
 
 
 async def test_pipelined_exclusive_subscribes_share_round_trips(gateway):
@@ -169,7 +161,7 @@ async def test_later_packets_wait_for_a_share_lookup(gateway):
     gateway.subscribe(["$share/g/missing", "a"])
     gateway.unsubscribe(["a"])
     await gateway.settle()
-    assert gateway.lookups == [["$share/g/missing"]]
+    assert gateway.lookups == ["$share/g/missing"]
     assert gateway.acks == [(1, [0x83, 1]), (2, [0])]
 
 
@@ -189,7 +181,7 @@ async def test_a_close_skips_queued_lookups(gateway):
     gateway.subscribe([f"$share/g/{filter}" for filter in FILTERS])
     gateway.close()
     await gateway.settle()
-    assert (len(gateway.lookups), gateway.ended) == (1, [0])
+    assert (len(gateway.lookups), gateway.ended) == (BATCH, [0])
 
 
 async def test_a_session_that_may_have_moved_gets_no_queued_subscriptions(gateway):
@@ -226,11 +218,11 @@ async def test_session_events_fit_into_kafka_records(gateway, filters, partition
     assert [filter for event in gateway.events for filter in getattr(event, "filters", ())] == filters
 
 
-async def test_a_failed_lookup_disconnects_the_client_and_releases_its_session(gateway):
-    async def fail(_groups):
+async def test_a_failed_lookup_disconnects_the_client_and_releases_its_session(gateway, monkeypatch):
+    async def fail(*_):
         raise RuntimeError
 
-    gateway.refused = fail
+    monkeypatch.setattr(ShareMembers, "prepare", fail)
     gateway.client.disconnect_soon = lambda _: gateway.close()
     gateway.subscribe(["$exclusive/a"])
     await gateway.settle()

@@ -86,9 +86,14 @@ async def test_a_message_of_qos_0_right_after_connack(cluster: Cluster, start: S
     peer.client.drop()
 
 
-async def test_a_gateway_writes_again_that_a_client_is_there(cluster: Cluster, start: Starting) -> None:
+@pytest.mark.parametrize("role", ["combined", "edge"])
+async def test_a_gateway_writes_again_that_a_client_is_there(
+    cluster: Cluster, start: Starting, role: str
+) -> None:
     """As another that stood still, and goes on, may have it where it was before."""
-    _, gw1 = await start("gw1")
+    if role == "edge":
+        await start("gw2")
+    _, gw1 = await start("gw1", role=role)
     peer = await Peer.connect(gw1, V5, "c", properties=LASTING)
     await peer.subscribe("t", qos=0)
     log = SubscriptionLog(cluster)
