@@ -84,8 +84,8 @@ def test_the_filters_of_groups_are_apart() -> None:
 def test_what_is_remembered_of_topics_is_bounded() -> None:  # I10
     local: LocalSubscriptions[str] = LocalSubscriptions()
     local.add("c", "#", Q0)
-    for number in range(2 * local_subscriptions._REMEMBERED):
+    for number in range(2 * local_subscriptions._CACHED_TOPICS):
         assert local.matching(f"{number}") == ("#",)
     assert local.matching("x" * 60_000) == ("#",)
-    assert len(local._matching) <= local_subscriptions._REMEMBERED
+    assert len(local._matching) <= local_subscriptions._CACHED_TOPICS
     assert max(map(len, local._matching)) < 10

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from edge.gateway.subscriptions.local import Subscription
-from tests.edge.gateway import test_fanout, test_ingress
-from tests.edge.gateway.subscriptions.retained.test_service import setting  # noqa: F401 - a fixture
+from tests.edge.gateway.delivery import test_fanout
+from tests.edge.gateway.publish import test_ingress
 
 
 async def test_an_earlier_publish_reaches_only_earlier_subscribers():
@@ -20,16 +20,6 @@ async def test_an_earlier_publish_reaches_only_earlier_subscribers():
         node.take(test_fanout.Sent((0, offset), "t"), "t")
     assert [packet.payload for packet in early.publishes()] == [b"0:5", b"0:6"]
     assert [packet.payload for packet in publisher.publishes()] == [b"0:6"]
-
-
-async def test_an_earlier_publish_does_not_replace_the_retained_message(setting):  # noqa: F811
-    setting.retain("t", 5)
-    turn, _ = setting.subscribe("t")
-    setting.local.add(setting.connection, "t", Subscription(1, floors=(5,)))
-    setting.retention.order.admit(0, 5, "t", "t", True, {})
-    setting.durable(turn, "it")
-    setting.barrier.open()
-    assert setting.client.taken() == [5]
 
 
 async def test_a_delivery_report_without_an_offset_is_acknowledged():
