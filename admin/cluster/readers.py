@@ -10,7 +10,13 @@ from admin.cluster.overview import UNKNOWN, life_of, summary
 from admin.cluster.sinks import Sinks
 from admin.cluster.states import LIVING, StateView
 from contracts import session_census
-from contracts.consumer_groups import group_name, intake_group, schedulers_group, sessions_group, shares_group
+from contracts.consumer_groups import (
+    forwarders_group,
+    intake_group,
+    schedulers_group,
+    sessions_group,
+    shares_group,
+)
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 
@@ -94,7 +100,7 @@ class Readers:
             shares_group(prefix): "shares",
             schedulers_group(prefix): "delayed",
             intake_group(prefix): "intake",
-            group_name("forwarders", prefix): "forwarding",
+            forwarders_group(prefix): "forwarding",
         }
         if name in kinds:
             return kinds[name]

@@ -27,10 +27,10 @@ from contracts.session_event import (
     SessionEvent,
     Subscription,
 )
+from contracts.session_subscriptions import record_of
 from contracts.subscription_record import DEVICE_KIND, NODE_KIND
 from coordinator.sessions.effects import Answer, Disconnect, Effect, Reply, Store, Subscribe, Unsubscribe
 from coordinator.sessions.ownership import Ownership
-from coordinator.shares.memberships import record_of
 
 BOOT = "b"
 

@@ -67,7 +67,7 @@ def test_overview(admin: TestClient, played: PlayedParts) -> None:
     shown = admin.get("/overview").json()
     assert shown["messages"] == {"in_per_s": 10.0, "out_per_s": 20.0, "dropped_per_s": 0.5}
     assert shown["sessions"] == {"connected": 2, "total": 12, "applications": 3}
-    assert shown["nodes"] == {"living": 1, "silent": [], "stopped": []}
+    assert shown["nodes"] == {"living": 1, "silent": [], "stopped": [], "roles": {"combined": 1}}
     assert shown["router"] == {
         "state": "running",
         "generation": 4,
