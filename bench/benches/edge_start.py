@@ -39,7 +39,7 @@ def measure_edge_start(environment: Environment) -> Result:
     starts: dict[str, list[tuple[float, float]]] = {_EMPTY: [], _FULL: []}
     with running_kafka(environment.folder / "edge-start") as (broker, supervisor):
         for topics in map(KafkaTopics, starts):
-            create_topics(broker.bootstrap, [*topics.shared(4), *topics.of_node(NODE)])
+            create_topics(broker.bootstrap, [*topics.shared(4), *topics.of_node(NODE)], replication=1)
         environment.tell("filling one of two clusters")
         _fill(broker.bootstrap, KafkaTopics(_FULL), subscriptions, retained)
         coordinators = {prefix: _start_coordinator(supervisor, broker.bootstrap, prefix) for prefix in starts}
