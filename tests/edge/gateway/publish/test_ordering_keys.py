@@ -30,7 +30,7 @@ def published(cluster):
 
 
 @pytest.mark.parametrize("expected", [BY_RULE, BY_TOPIC], ids=["new cluster", "existing cluster"])
-async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, monkeypatch, expected):
+async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, expected):
     assert BY_RULE[BIRTH] not in BY_TOPIC.values()
     if expected is BY_RULE:
         propose_rules(cluster.kafka, cluster.topics, DEFAULT_RULES)
