@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -18,7 +19,9 @@ from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_heade
 from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
 from contracts.will_record import Will as StoredWill
 from contracts.will_record import will_header
-from edge.gateway.publish.ingress import message_properties
+from coordinator.logs import report
+from edge.gateway.connections.session_events import SessionEvents
+from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
@@ -32,12 +35,14 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.live
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
+in_both_roles = pytest.mark.parametrize("two", ["combined", "edge"], indirect=True)
 
 
 @pytest.fixture
-async def two(start: Starting) -> tuple[MqttAddress, MqttAddress]:
-    """Two gateways."""
-    (_, one), (_, other) = await asyncio.gather(start("gw1"), start("gw2"))
+async def two(start: Starting, request) -> tuple[MqttAddress, MqttAddress]:
+    """A node in the requested role, and a gateway."""
+    role = getattr(request, "param", "combined")
+    (_, one), (_, other) = await asyncio.gather(start("gw1", role), start("gw2"))
     return one, other
 
 
@@ -77,6 +82,7 @@ async def test_twenty_alternations(
     await client.disconnect()
 
 
+@in_both_roles
 async def test_many_at_once_leave_one(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
@@ -190,7 +196,7 @@ async def test_an_earlier_life_of_a_node_keeps_nobody_out(
 async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
     """Wait until an event of a gateway stands in its client's log."""
     durable = asyncio.Event()
-    gateway._requests.send(client_id, event, lambda _error, _message: durable.set())
+    SessionEvents(gateway.edge.context.link).send(client_id, event, lambda _: durable.set())
     await durable.wait()
 
 
@@ -303,13 +309,17 @@ async def test_the_wills_of_a_lost_gateway(
         "resumed": killed("h", f"{topic}/resumed", 60, properties=Properties(will_delay_interval=60)),
     }
     durable, began_at_ms = Durable(), time.time_ns() // 1_000_000
-    gateway._appender.append(
-        cluster.topics.publishes, b"gone", f"{topic}/there".encode(), [will_header("e")], durable.one()
+    gateway.coordinator.context.appender.append(
+        cluster.topics.publishes,
+        b"gone",
+        f"{topic}/there".encode(),
+        [will_header("e")],
+        partial(report, durable.one()),
     )
     for kind, request in wills.items():
-        gateway._requests.send(f"{name}-{kind}", request, durable.one())
-    gateway._requests.send(f"{name}-begun", WillBegun("d", began_at_ms), durable.one())
-    gateway._requests.send(f"{name}-there", WillBegun("e", began_at_ms), durable.one())
+        SessionEvents(gateway.edge.context.link).send(f"{name}-{kind}", request, durable.one())
+    SessionEvents(gateway.edge.context.link).send(f"{name}-begun", WillBegun("d", began_at_ms), durable.one())
+    SessionEvents(gateway.edge.context.link).send(f"{name}-there", WillBegun("e", began_at_ms), durable.one())
     await durable.all()
     back = await join(two[0], f"{name}-resumed", 60)
     assert present(back)
@@ -361,9 +371,9 @@ async def test_a_connection_that_its_gateway_does_not_know(
     """The owner believes in one that its node knows nothing of: the node says so, and the client gets in."""
     gateway, address = await start("gw3")
     name = unique("u")
-    ghost = ConnectRequested("gw3", gateway.sessions._boot, "c-ghost", False, 0, 5, "DEVICE", 0)
+    ghost = ConnectRequested("gw3", gateway.edge.context.boot, "c-ghost", False, 0, 5, "DEVICE", 0)
     durable = Durable()
-    gateway._requests.send(name, ghost, durable.one())
+    SessionEvents(gateway.edge.context.link).send(name, ghost, durable.one())
     await durable.all()
     assert not present(await join(two[0], name))
     await join(address, name)
@@ -375,11 +385,11 @@ class Durable:
     def __init__(self) -> None:
         self._futures: list[asyncio.Future[object]] = []
 
-    def one(self) -> Callable[[object, object], None]:
+    def one(self):
         """To be called with an append's result."""
         future = asyncio.get_running_loop().create_future()
         self._futures.append(future)
-        return lambda error, _: future.set_result(error)
+        return lambda result: future.set_result(result.error)
 
     async def all(self) -> None:
         """Wait, and check that nothing was refused."""

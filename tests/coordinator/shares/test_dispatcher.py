@@ -218,7 +218,7 @@ async def test_another_dispatcher_goes_on(
     async with members.member(gateways[1][1], unique("a"), lasting=False):
         first = router.write(100, 2)
         assert await members.take(100) == first
-        await asyncio.to_thread(gateways[0][0].dispatcher.stop)
+        await asyncio.to_thread(gateways[0][0].coordinator.sessions.dispatcher.stop)
         more = router.write(100, 2)
         assert await members.take(100) == more
 

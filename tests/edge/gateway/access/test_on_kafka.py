@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -25,6 +26,8 @@ from identity.database import Database, open_database
 from identity.passwords import hash_password, scram_verifiers
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import V3_1_1, V5, Peer, eventually, within
 from tests.live.raw import Raw, raw_connection
@@ -120,10 +123,11 @@ async def test_changes_hold_on_open_connections(start: Starting, url: str, datab
     await peer.subscribe("down/a", "down/b", qos=1)
     assert await peer.publish("up/ann/1") != ReasonCode.NOT_AUTHORIZED
     stored.change_rules({"ann": lambda rules: replace(rules, publish=(), subscribe=("down/a",))})
-    connection = gateway.sessions.connected("c1")
+    connection = gateway.edge.connections.connected("c1")
     assert connection is not None
     await eventually(
-        lambda: gateway._local.filters(connection) == ["down/a"], "what is not allowed is not served"
+        lambda: gateway.edge.subscribing._local.filters(connection) == ["down/a"],
+        "what is not allowed is not served",
     )
     assert await peer.publish("up/ann/1") == ReasonCode.NOT_AUTHORIZED
     blocks.put([Block(Subject.USERNAME, "a.*", True)])
@@ -158,6 +162,43 @@ async def test_scram(start: Starting, url: str, database: Database) -> None:
             assert connack.reason_code == reason
             if reason == 0:
                 client.set_server_final((connack.properties.authentication_data or b"").decode())
-                connection = gateway.sessions.connected("app1")
+                connection = gateway.edge.connections.connected("app1")
                 assert connection is not None
                 assert connection.client_type == "APPLICATION"
+
+
+def all_records(cluster):
+    """The keys, values and headers of all the cluster's topics, as text."""
+    with Offsets(cluster.kafka) as offsets, RangeReader(cluster.kafka) as reader:
+        topics = offsets.topics().items()
+        partitions = [
+            (name, n)
+            for name, count in topics
+            if name.startswith(cluster.topics.prefix)
+            for n in range(count)
+        ]
+        return "".join(
+            repr((record.key(), record.value(), record.headers()))
+            for partition, end in offsets.ends_of(partitions).items()
+            for record in reader.records(*partition, 0, end)
+        )
+
+
+async def test_passwords_and_authentication_data_never_enter_kafka(start, cluster, url, database):
+    password, wrong = "correct-horse-battery", "mistyped-horse-staple"
+    StoredCredentials(database).add(
+        BasicCredentials(name="carol", username="carol", password_hash=hash_password(password.encode()))
+    )
+    nodes = await asyncio.gather(start("gw1", database=url), start("edge1", "edge", database=url))
+    secrets = [password, wrong]
+    for _, address in nodes:
+        assert await answer(address, V5, user_name="carol", password=wrong.encode()) == 0x86
+        assert await answer(address, V5, user_name="carol", password=password.encode()) == 0
+        client = ScramClient([METHOD], "bob", "pencil")
+        async with asking(address, V5, properties=with_data(first := client.get_client_first())) as raw:
+            client.set_server_first((await packet_of(raw)).properties.authentication_data.decode())
+            raw.send(Auth(ReasonCode.CONTINUE_AUTHENTICATION, with_data(proof := client.get_client_final())))
+            secrets += [first, proof, (await packet_of(raw)).properties.authentication_data.decode()]
+    stored = await asyncio.to_thread(all_records, cluster)
+    assert "carol" in stored
+    assert [one for one in secrets if one in stored or b64encode(one.encode()).decode() in stored] == []

@@ -134,7 +134,7 @@ async def test_settings_and_listeners(start: Starting, capsys: pytest.CaptureFix
     ):
         await client.send(write_packet(Connect("over-websocket", V5), V5))
         assert await within(client.recv())
-        await gateway.sessions.close(60)  # as when the gateway stops
+        await gateway.edge.sessions.clients.close(60)  # as when the gateway stops
         shutting_down = bytes.fromhex("E0018B")
         assert await within(client.recv()) == await on_tcp.until_end() == shutting_down
         with pytest.raises(ConnectionClosed):
