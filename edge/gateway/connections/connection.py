@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, cast
 
-from contracts.headers import Headers
+from edge.gateway.connections.client_state import ClientState
+from edge.gateway.connections.handler import Handler
+from edge.gateway.connections.outbox import Outbox
 from edge.gateway.connections.peer_chain import peer_chain
-from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
-from edge.gateway.connections.session_handle import SessionHandle
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -39,9 +38,9 @@ from edge.mqtt.states import State
 if TYPE_CHECKING:
     from edge.gateway.tracing.tracer import Tracer
     from edge.gateway.tracing.tracing import Tracing
-    from edge.mqtt.packets import Publish
-    from identity.rules import Permissions
 
+
+__all__ = ["Connection", "Handler", "Outbox"]
 
 log = logging.getLogger(__name__)
 
@@ -53,72 +52,7 @@ _READ_WHILE_SLOW = 65_536
 _FAREWELL = 5.0  # seconds for a client to read the last output and close its side
 
 
-class Handler(Protocol):
-    """What a connection needs of its gateway."""
-
-    def about_to_read(self) -> None:
-        """Called before received bytes are parsed."""
-
-    def opened(self) -> None:
-        """A client opened a TCP connection."""
-
-    def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
-        """Accept or reject a CONNECT."""
-
-    def accepted(self, connection: Connection) -> None:
-        """The client was accepted; no later packet has been handled yet."""
-
-    def auth_received(self, connection: Connection, event: AuthReceived) -> None:
-        """Handle an AUTH."""
-
-    def publish_received(self, connection: Connection, packet: Publish) -> None:
-        """Handle a PUBLISH, and confirm it once it is durable."""
-
-    def publish_dropped(self) -> None:
-        """A QoS 0 publish was dropped because Kafka is stalled."""
-
-    def may_drain(self, connection: Connection) -> bool:
-        """Whether there is memory to keep its backlog, now that its input has ended."""
-
-    def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
-        """Handle a SUBSCRIBE, and confirm it once it is durable."""
-
-    def unsubscribe_received(self, connection: Connection, event: UnsubscribeReceived) -> None:
-        """Handle an UNSUBSCRIBE, and confirm it once it is durable."""
-
-    def delivery_completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """A QoS 1 or 2 delivery of a persistent session is complete."""
-
-    def delivery_received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """Record a persistent session's PUBREC, then release."""
-
-    def release_received(self, connection: Connection, event: ReleaseReceived) -> None:
-        """Record a persistent session's PUBREL, then confirm."""
-
-    def ended(self, connection: Connection, event: ConnectionEnded) -> None:
-        """The connection has ended; this is the last call."""
-
-
-class Outbox:
-    """Flushes each connection with output once per loop iteration."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._dirty: list[Connection] = []
-
-    def add(self, connection: Connection) -> None:
-        """Schedule a flush. A connection adds itself only once."""
-        if not self._dirty:
-            self._loop.call_soon(self._flush)
-        self._dirty.append(connection)
-
-    def _flush(self) -> None:
-        dirty, self._dirty = self._dirty, []
-        for connection in dirty:
-            connection.flush()
-
-
-class Connection(asyncio.Protocol):
+class Connection(ClientState, asyncio.Protocol):
     """The shell; `core` is the protocol's state."""
 
     __slots__ = (
@@ -138,81 +72,30 @@ class Connection(asyncio.Protocol):
         "_tracing",
         "_transport",
         "_undecoded_bytes",
-        "authentication_data",
-        "client_id",
-        "client_type",
         "core",
-        "handle",
-        "headers",
-        "held_bytes",
-        "incoming",
-        "is_given_up",
-        "is_kept",
         "is_paused",
         "is_slow",
-        "is_will_left",
-        "keep_alive",
         "left",
         "max_unsent_bytes",
         "origin",
-        "outflow",
-        "permissions",
-        "settled",
-        "unconfirmed",
-        "user_name",
-        "wants_more",
-        "will",
     )
 
     def __init__(
         self,
-        handler: Handler,
+        handler: Handler[Connection],
         limits: ServerLimits,
         outbox: Outbox,
         max_unsent_bytes: int,
         tracing: Tracing | None = None,
     ) -> None:
+        super().__init__()
         self._loop = asyncio.get_running_loop()
         self.core = OrderedServerConnection(limits, self._loop.time())
-        self.client_id = ""
-        self.headers: Headers = []
-        """The headers that all its publish records begin with."""
-        self.held_bytes = 0
-        """Bytes of its publishes that wait for Kafka."""
-        self.unconfirmed: deque[Any] = deque()
-        """Its QoS 1 and 2 publishes that wait for their acknowledgement, in order."""
         self.is_paused = False
         """Whether reading is paused."""
         self.is_slow = False
         """Whether its write buffer exceeds `max_unsent_bytes`."""
         self.max_unsent_bytes = max_unsent_bytes
-        self.will: Publish | None = None
-        self.user_name: str | None = None
-        """As in its CONNECT."""
-        self.keep_alive = 0
-        """The same, in seconds."""
-        self.client_type: str | None = None
-        """DEVICE or APPLICATION, from its credentials; None without authentication."""
-        self.permissions: Permissions | None = None
-        """What it may publish and subscribe to; None: everything."""
-        self.incoming: tuple[RateLimit, ...] = ()
-        """The limits on its publishes."""
-        self.outflow: DeliveryLimit | None = None
-        """The limit on its deliveries, if any."""
-        self.authentication_data: bytes | None = None
-        """The server's last enhanced authentication data, for the CONNACK."""
-        self.handle: SessionHandle | None = None
-        """Set once it requests a session."""
-        self.is_kept = False
-        """Whether its session is persistent, so that QoS 1 and 2 messages arrive through a log."""
-        self.is_given_up = False
-        """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes and its will are then withdrawn."""
-        self.is_will_left = False
-        """Whether the session owner must publish its will."""
-        self.settled: Callable[[], None] | None = None
-        """Called when none of its publishes waits for Kafka any more."""
-        self.wants_more: Callable[[], None] | None = None
-        """Called when the in-flight window or the write buffer may have room again."""
         self.origin: tuple[str, int] | None = None
         """The client's host and port: from a trusted PROXY header, or else from the socket at CONNECT."""
         self.left: Callable[[Connection], None] | None = None
@@ -478,11 +361,6 @@ class Connection(asyncio.Protocol):
             transport.resume_reading()
         elif not is_wanted and transport.is_reading():
             transport.pause_reading()
-
-    @property
-    def id(self) -> str:
-        """The connection id; empty until it asks for a session."""
-        return "" if self.handle is None else self.handle.id
 
     @property
     def tracer(self) -> Tracer | None:

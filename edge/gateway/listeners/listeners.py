@@ -6,9 +6,8 @@ import asyncio
 from collections.abc import Callable
 
 from edge.gateway.connections.connection import Connection
-from edge.gateway.errors import CertificateFilesError
 from edge.gateway.limits.connection_rates import ConnectionRates
-from edge.gateway.listeners.certificates import CertificateFiles, Certificates
+from edge.gateway.listeners.certificates import Certificates
 from edge.gateway.listeners.guarded_port import GuardedPort, Guards
 from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
@@ -48,17 +47,20 @@ class Listeners:
         """The same over TLS."""
         self.wss: tuple[str, int] | None = None
         """The same over WebSocket over TLS."""
-        self._certificates: list[Certificates] = []
+        certificates = config.load_certificates()
+        self._certificates = list(certificates.values())
         self._rates = rates
         self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections)
         self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)
         self._guards_of_tls = self._guards_of_wss = None
         if config.tls_enabled:
-            certificates = self._read("TLS", "LISTENER_SSL_PEM_CERT", config.tls_files)
-            self._guards_of_tls = self._guards(config.tls_proxied, config.tls_max_connections, certificates)
+            self._guards_of_tls = self._guards(
+                config.tls_proxied, config.tls_max_connections, certificates["TLS"]
+            )
         if config.wss_enabled:
-            certificates = self._read("WSS", "LISTENER_WSS_PEM_CERT", config.wss_files)
-            self._guards_of_wss = self._guards(config.wss_proxied, config.wss_max_connections, certificates)
+            self._guards_of_wss = self._guards(
+                config.wss_proxied, config.wss_max_connections, certificates["WSS"]
+            )
 
     async def open(self) -> dict[str, object]:
         """Listen, and return the fields of the LISTENING line.
@@ -119,15 +121,6 @@ class Listeners:
         for each in self._certificates:
             each.reload_if_changed()
         self._look_soon()
-
-    def _read(self, listener: str, setting: str, files: CertificateFiles | None) -> Certificates:
-        if files is None:
-            raise CertificateFilesError(
-                f"The {listener} listener has no certificate: name its file in {setting}."
-            )
-        certificates = Certificates(listener, files)
-        self._certificates.append(certificates)
-        return certificates
 
     def _guards(
         self, own_proxied: bool | None, maximum: int, certificates: Certificates | None = None

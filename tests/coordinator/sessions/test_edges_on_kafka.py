@@ -18,32 +18,28 @@ def relay(cluster):
         yield running
 
 
-async def test_a_takeover_fences_one_connection_and_the_others_stay(relay, start, cluster):
-    (_, gateway), (_, edge) = await asyncio.gather(
-        start("gw1"), start("edge1", "edge", kafka=relay.bootstrap, lease=600)
+async def test_a_stall_ends_only_fenced_connections_and_expired_leases(relay, start, cluster):
+    (_, gateway), (_, edge), (_, expiring) = await asyncio.gather(
+        start("gw1"),
+        start("edge1", "edge", kafka=relay.bootstrap, lease=600),
+        start("edge2", "edge", kafka=relay.bootstrap, lease=3),
     )
     watch = Watch(cluster)
-    moving, staying = [
-        await join(edge, name, 60, will=Will("gone", name.encode())) for name in ("moving", "staying")
+    moving, staying, lost = [
+        await join(address, name, 60, will=Will(name, b"gone"))
+        for address, name in ((edge, "moving"), (edge, "staying"), (expiring, "lost"))
     ]
     with relay.stalled():
         moved = await within(join(gateway, "moving", 60))
         assert present(moved)
+        # Its request partition ends in a transaction marker.
+        await eventually(lambda: bool(watch.values("lost")), "the will after the lease")
         await within(staying.ping())
     assert await within(moving.ended) == 0x8E
-    await within(staying.publish("gone", b"still here", 1))
+    await within(lost.ended)
+    await within(staying.publish("staying", b"here", 1))
     staying.drop()
-    await eventually(lambda: b"staying" in watch.values("gone"), "the will that the edge left to the owner")
-    assert watch.values("gone") == [b"moving", b"still here", b"staying"]
+    await eventually(lambda: b"gone" in watch.values("staying"), "the will that the edge left to the owner")
+    assert watch.values("staying") == [b"here", b"gone"]
+    assert watch.values("moving") == watch.values("lost") == [b"gone"]
     await within(moved.ping())
-
-
-async def test_an_expired_lease_releases_the_sessions(relay, start, cluster):
-    """The edge's last event is followed by a transaction marker, and by nothing else."""
-    _, (_, edge) = await asyncio.gather(start("gw1"), start("edge1", "edge", kafka=relay.bootstrap, lease=3))
-    watch = Watch(cluster)
-    client = await join(edge, "lost", 60, will=Will("gone", b"lost"))
-    with relay.stalled():
-        await eventually(lambda: bool(watch.values("gone")), "the will")
-    await within(client.ended)
-    assert watch.values("gone") == [b"lost"]

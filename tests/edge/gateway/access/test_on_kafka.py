@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from base64 import b64encode
 from collections.abc import Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -26,8 +26,9 @@ from identity.database import Database, open_database
 from identity.passwords import hash_password, scram_verifiers
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
-from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from kafkaio import TopicPartition
+from kafkaio.batches import poll_batch
+from kafkaio.clients import new_consumer
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import V3_1_1, V5, Peer, eventually, within
 from tests.live.raw import Raw, raw_connection
@@ -126,7 +127,7 @@ async def test_changes_hold_on_open_connections(start: Starting, url: str, datab
     connection = gateway.edge.connections.connected("c1")
     assert connection is not None
     await eventually(
-        lambda: gateway.edge.subscribing._local.filters(connection) == ["down/a"],
+        lambda: gateway.edge.subscribing._registry.local.filters(connection) == ["down/a"],
         "what is not allowed is not served",
     )
     assert await peer.publish("up/ann/1") == ReasonCode.NOT_AUTHORIZED
@@ -169,19 +170,23 @@ async def test_scram(start: Starting, url: str, database: Database) -> None:
 
 def all_records(cluster):
     """The keys, values and headers of all the cluster's topics, as text."""
-    with Offsets(cluster.kafka) as offsets, RangeReader(cluster.kafka) as reader:
-        topics = offsets.topics().items()
-        partitions = [
+    with closing(
+        new_consumer(cluster.kafka, {"enable.partition.eof": True, "fetch.wait.max.ms": 10})
+    ) as consumer:
+        topics = consumer.list_topics(timeout=60).topics
+        unread = {
             (name, n)
-            for name, count in topics
+            for name in topics
             if name.startswith(cluster.topics.prefix)
-            for n in range(count)
-        ]
-        return "".join(
-            repr((record.key(), record.value(), record.headers()))
-            for partition, end in offsets.ends_of(partitions).items()
-            for record in reader.records(*partition, 0, end)
-        )
+            for n in topics[name].partitions
+        }
+        consumer.assign([TopicPartition(*partition, 0) for partition in unread])
+        records = []
+        while unread:
+            batch = poll_batch(consumer, 1_000, 60)
+            records += [(record.key(), record.value(), record.headers()) for record in batch.records]
+            unread -= batch.ends.keys()
+    return repr(records)
 
 
 async def test_passwords_and_authentication_data_never_enter_kafka(start, cluster, url, database):

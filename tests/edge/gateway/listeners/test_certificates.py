@@ -102,7 +102,7 @@ def test_a_change_is_taken_up_when_it_is_whole(
     assert not certificates.reload_if_changed()
     assert certificates.context is context
     [record] = caplog.records
-    assert "kept" in record.message
+    assert "Keeping the previous" in record.message
     assert "MISMATCH" in record.message
     assert not certificates.reload_if_changed()
     assert len(caplog.records) == 1, "one state of the files is told once"

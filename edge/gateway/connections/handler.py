@@ -1,0 +1,68 @@
+"""The events that a connection passes to the rest of the edge."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from edge.mqtt.events import (
+    AuthReceived,
+    ConnectionEnded,
+    ConnectReceived,
+    DeliveryCompleted,
+    DeliveryReceived,
+    ReleaseReceived,
+    SubscribeReceived,
+    UnsubscribeReceived,
+)
+
+if TYPE_CHECKING:
+    from edge.mqtt.packets import Publish
+
+
+ConnectionT = TypeVar("ConnectionT", contravariant=True)
+
+
+class Handler(Protocol[ConnectionT]):
+    """Implemented by `edge.gateway.connection_events`."""
+
+    def about_to_read(self) -> None:
+        """Called before received bytes are parsed."""
+
+    def opened(self) -> None:
+        """A client opened a TCP connection."""
+
+    def connect_received(self, connection: ConnectionT, event: ConnectReceived) -> None:
+        """Accept or reject a CONNECT."""
+
+    def accepted(self, connection: ConnectionT) -> None:
+        """The client was accepted; no later packet has been handled yet."""
+
+    def auth_received(self, connection: ConnectionT, event: AuthReceived) -> None:
+        """Handle an AUTH."""
+
+    def publish_received(self, connection: ConnectionT, packet: Publish) -> None:
+        """Handle a PUBLISH, and confirm it once it is durable."""
+
+    def publish_dropped(self) -> None:
+        """A QoS 0 publish was dropped because Kafka is stalled."""
+
+    def may_drain(self, connection: ConnectionT) -> bool:
+        """Whether there is memory to keep its backlog, now that its input has ended."""
+
+    def subscribe_received(self, connection: ConnectionT, event: SubscribeReceived) -> None:
+        """Handle a SUBSCRIBE, and confirm it once it is durable."""
+
+    def unsubscribe_received(self, connection: ConnectionT, event: UnsubscribeReceived) -> None:
+        """Handle an UNSUBSCRIBE, and confirm it once it is durable."""
+
+    def delivery_completed(self, connection: ConnectionT, event: DeliveryCompleted) -> None:
+        """A QoS 1 or 2 delivery of a persistent session is complete."""
+
+    def delivery_received(self, connection: ConnectionT, event: DeliveryReceived) -> None:
+        """Record a persistent session's PUBREC, then release."""
+
+    def release_received(self, connection: ConnectionT, event: ReleaseReceived) -> None:
+        """Record a persistent session's PUBREL, then confirm."""
+
+    def ended(self, connection: ConnectionT, event: ConnectionEnded) -> None:
+        """The connection has ended; this is the last call."""

@@ -1,0 +1,29 @@
+"""Combines the socket writes of one loop iteration."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Protocol
+
+
+class _Flushable(Protocol):
+    def flush(self) -> None: ...
+
+
+class Outbox:
+    """Flushes each connection with output once per loop iteration."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._dirty: list[_Flushable] = []
+
+    def add(self, connection: _Flushable) -> None:
+        """Schedule a flush. A connection adds itself only once."""
+        if not self._dirty:
+            self._loop.call_soon(self._flush)
+        self._dirty.append(connection)
+
+    def _flush(self) -> None:
+        dirty, self._dirty = self._dirty, []
+        for connection in dirty:
+            connection.flush()
