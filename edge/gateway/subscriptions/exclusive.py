@@ -21,7 +21,7 @@ from contracts.topics import is_exclusive, parse_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.replies import ask, reply
-from edge.gateway.subscriptions.writer import SubscriptionWriter
+from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
@@ -84,7 +84,11 @@ class Exclusive:
             writer.put(connection, claim)
             return True
         writer.delete(connection, filter)
-        await reply(lambda done: writer.report_removed(connection, [filter], lambda: done))
+        withdrawn = asyncio.Event()
+        writes = PendingWrites(withdrawn.set)
+        writer.report_removed(connection, [filter], writes.expect)
+        writes.done()
+        await withdrawn.wait()
         return False
 
     async def _claim_again(self, connection: Connection, filter: str) -> None:

@@ -29,7 +29,7 @@ LASTING = Properties(session_expiry_interval=600)
 def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
     """Have a gateway's records for one Kafka topic wait in a list until they are called."""
     held: list[Callable[[], None]] = []
-    append = gateway._appender.enqueue
+    append = gateway.coordinator.context.appender.enqueue
 
     def hold(name: str, *args: Any) -> None:
         if name == topic:
@@ -37,7 +37,7 @@ def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
         else:
             append(name, *args)
 
-    gateway._appender.enqueue = hold
+    gateway.coordinator.context.appender.enqueue = hold
     return held
 
 
@@ -74,7 +74,7 @@ async def test_a_message_of_qos_0_right_after_connack(cluster: Cluster, start: S
     properties = LASTING if kind == DEVICE_KIND else Properties()
     coming = asyncio.ensure_future(Peer.connect(gw1, V5, "c", clean_start=False, properties=properties))
     await eventually(lambda: bool(held), "gw1 writes that the client is there")
-    [back] = gateway.sessions
+    [back] = gateway.edge.connections
     assert back.core.state is State.AWAITING_ACCEPT
     assert not coming.done()
     for append in held:
