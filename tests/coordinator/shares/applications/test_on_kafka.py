@@ -140,7 +140,7 @@ async def test_without_an_entity(
         member = Member(raw, asyncio.Queue())
         assert await member.subscribe() == [code]
     assert "share create --kafka" in caplog.text
-    assert f"'{FILTER}'" in caplog.text
+    assert f" {FILTER}`" in caplog.text
 
 
 def expiring(version: int) -> Properties:

@@ -29,13 +29,13 @@ async def end(peer: Peer) -> None:
     await within(peer.client.disconnect())
 
 
-@pytest.mark.parametrize("role", ["combined", "edge"])
-async def test_one_client_in_the_cluster_holds_it(start: Starting, role: str) -> None:
-    _, gw1 = await start("gw1", exclusive_subscriptions=True)
-    _, gw2 = await start("gw2", exclusive_subscriptions=True, role=role)
+async def test_one_client_in_the_cluster_holds_it(start: Starting) -> None:
+    starting = (start(node, exclusive_subscriptions=True) for node in ("gw1", "gw2"))
+    (_, gw1), (_, gw2) = await asyncio.gather(*starting)
+    _, edge = await start("edge1", exclusive_subscriptions=True, role="edge")
     await check_races(gw1, gw2)
     await check_holding(gw1, gw2)
-    await check_lasting_sessions(gw1, gw2)
+    await check_lasting_sessions(edge, gw2)
     await check_forms(gw1)
 
 
