@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -9,6 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 from unittest.mock import patch
 
+from pyspark.logger import PySparkLogger
 from pyspark.sql import SparkSession
 
 from admin.stack import spark_submit
@@ -16,6 +18,9 @@ from admin.stack.jars import connector_jars
 from admin.stack.spark_submit import spark_defaults
 
 _ROOT = Path(__file__).parents[1]
+
+# After a failed query, pytest attaches its handlers to PySpark's loggers, which would switch them to JSON for good.
+PySparkLogger.addHandler = logging.Logger.addHandler
 
 
 @contextmanager
