@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterator
 from contextlib import closing, suppress
+from typing import NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
@@ -43,9 +44,15 @@ def required_acls(principal: str, prefix: str) -> list[AclBinding]:
     ]
 
 
-def edge_acls(
-    principal: str, topics: KafkaTopics, node: str, applications: Collection[str] = ()
-) -> list[AclBinding]:
+class Grant(NamedTuple):
+    """An allowed operation on one resource, spelt as for `kafka-acls.sh`."""
+
+    operation: str
+    resource_type: str
+    name: str
+
+
+def edge_acls(topics: KafkaTopics, node: str, applications: Collection[str] = ()) -> list[Grant]:
     """What one edge needs; raises `ContractError` if the node id is invalid.
 
     The names are literal: a prefix for `site1` would also match the topics of `site10`.
@@ -53,16 +60,10 @@ def edge_acls(
     uplink = topics.uplink(node)
     read = [topic.name for topic in topics.of_edge(node) if topic.name != uplink]
     read += map(topics.application, dict.fromkeys(applications))
-    needed = [
-        (ResourceType.TOPIC, uplink, "WRITE"),
-        *((ResourceType.TOPIC, name, "READ") for name in read),
-        (ResourceType.GROUP, READER_GROUP, "DESCRIBE"),  # librdkafka looks up the group's coordinator
-    ]
     return [
-        AclBinding(
-            kind, name, ResourcePatternType.LITERAL, principal, "*", operation, AclPermissionType.ALLOW
-        )
-        for kind, name, operation in needed
+        Grant("Write", "topic", uplink),
+        *(Grant("Read", "topic", name) for name in read),
+        Grant("Describe", "group", READER_GROUP),  # librdkafka looks up the group's coordinator
     ]
 
 

@@ -8,7 +8,6 @@ from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read
 from admin.errors import AdminError, UsageError
 from contracts.kafka_topics import DEFAULT_PREFIX
 from kafkaio.errors import KafkaIOError
-from telemetry.logs import configure_logs
 
 
 def coordinator(
@@ -31,6 +30,7 @@ def coordinator(
     from coordinator.config import CoordinatorConfig
     from coordinator.errors import CoordinatorError
     from stores import StoreError
+    from telemetry.logs import configure_logs
 
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     config = CoordinatorConfig.load(**node_flags(node, kafka, kafka_config, topic_prefix, telemetry))

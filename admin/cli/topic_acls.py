@@ -40,25 +40,16 @@ def acls(
     if "" in (application or ()):
         raise UsageError("--application is empty: give a client id.")
     try:
-        bindings = edge_acls(principal, topic_names(topic_prefix), node, application or ())
+        grants = edge_acls(topic_names(topic_prefix), node, application or ())
     except ContractError as error:
         raise UsageError(f"{error}.") from error
     if not (re.fullmatch(r"\w+:.+", principal) and principal.isprintable()):
         raise UsageError(f"Invalid principal {principal!r}: write TYPE:NAME, such as User:{node}.")
-    rows = [
-        {
-            "principal": principal,
-            "operation": one.operation.name.title(),
-            "resource_type": one.restype.name.lower(),
-            "name": one.name,
-        }
-        for one in bindings
-    ]
     if as_json:
-        typer.echo(json.dumps(rows))
+        typer.echo(json.dumps([{"principal": principal} | grant._asdict() for grant in grants]))
         return
-    for operation, group in groupby(rows, lambda row: row["operation"]):
-        resources = [word for row in group for word in (f"--{row['resource_type']}", row["name"])]
+    for operation, group in groupby(grants, lambda grant: grant.operation):
+        resources = [word for grant in group for word in (f"--{grant.resource_type}", grant.name)]
         typer.echo(
             shlex.join(["--add", "--allow-principal", principal, "--operation", operation, *resources])
         )
