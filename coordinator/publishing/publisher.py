@@ -29,6 +29,8 @@ from kafkaio.barrier import LogBarrier
 
 Release = Callable[[list[InboundMessage]], None]
 
+_new_tuple = tuple.__new__  # a named tuple's own constructor takes twice as long
+
 
 class Publisher:
     """Runs in the event loop."""
@@ -115,8 +117,10 @@ class Publisher:
         self, message: InboundMessage, retained: Headers | None, error: KafkaError | None, record: Message
     ) -> None:
         offset = record.offset()  # None for a retry that Kafka recognized as a duplicate
-        result = Result() if offset is None else Result(None, record.partition() or 0, offset)
-        if retained is None or error is not None:
+        result = Result() if offset is None else _new_tuple(Result, (None, record.partition(), offset))
+        if retained is None and error is None and not message.exchange:
+            message.settle(result)
+        elif retained is None or error is not None:
             self._settle(message, result, error)
         else:
             done = partial(self._settle, message, result)

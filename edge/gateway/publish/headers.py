@@ -1,20 +1,10 @@
-"""Converts a PUBLISH to the Kafka headers of `contracts.publish_record`."""
+"""Converts a PUBLISH's properties for the Kafka headers of `contracts.publish_record`."""
 
 from __future__ import annotations
 
-from contracts.headers import Headers
-from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, MessageProperties, property_headers
+from contracts.publish_record import MessageProperties
 from contracts.wall_clock import epoch_ms
-from edge.mqtt.packets import Publish
-from edge.mqtt.properties import NO_PROPERTIES, Properties
-
-
-def publish_headers(publisher: Headers, packet: Publish) -> Headers:
-    """The publisher's constant headers, followed by the packet's."""
-    headers = [*publisher, QOS_HEADERS[packet.qos], RETAIN_HEADERS[packet.retain]]
-    if packet.properties is not NO_PROPERTIES:
-        headers += property_headers(message_properties(packet.properties))
-    return headers
+from edge.mqtt.properties import Properties
 
 
 def message_properties(properties: Properties) -> MessageProperties:

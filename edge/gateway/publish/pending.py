@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Protocol
 
 from contracts.link.port import InboundMessage, Result
+from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.will_record import will_header
 from edge.gateway.connections.connection import Connection
-from edge.gateway.publish.headers import publish_headers
+from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.reason_codes import ReasonCode
 from telemetry.stall_watchdog import StallWatchdog
 
-OVERHEAD_BYTES = 512
-"""Approximate memory of a pending publish, without its topic, payload and properties."""
+_OVERHEAD_BYTES = 512  # approximate memory of a pending publish, without its topic, payload and properties
 _PAIR_BYTES = 160  # the same for a user property
 
 
@@ -41,7 +41,7 @@ class PendingPublish(InboundMessage):
         self.payload = packet.payload
         self.qos = packet.qos
         self.retain = packet.retain
-        self.headers = publish_headers(connection.headers, packet)
+        self.headers = [*connection.headers, QOS_HEADERS[packet.qos], RETAIN_HEADERS[packet.retain]]
         self.client_id = connection.client_id
         self.connection_id = connection.id
         self.exchange = packet.packet_id if packet.qos == 2 and connection.is_kept else 0
@@ -53,8 +53,9 @@ class PendingPublish(InboundMessage):
         self.is_postponed = False
         self.reason: ReasonCode | None = None
         """Of its acknowledgement; None until that may be sent."""
-        self.size = len(packet.payload) + len(packet.topic) + OVERHEAD_BYTES
+        self.size = len(packet.payload) + len(packet.topic) + _OVERHEAD_BYTES
         if packet.properties is not NO_PROPERTIES:
+            self.headers += property_headers(message_properties(packet.properties))
             self.size += _size_of(packet.properties)
         if self.is_will:
             self.headers.append(will_header(self.connection_id))

@@ -61,7 +61,7 @@ class Gateway(Guarded):
         send(connection, *packets)
         return connection
 
-    def accept(self, *packets):
+    def open_accepted(self, *packets):
         connection = self.open(CONNECT, *packets)
         self.grant()
         return connection
@@ -98,7 +98,7 @@ async def test_packets_before_a_close_take_effect(last, wills):
     assert (gateway.seen, gateway.wills) == ([SUBSCRIBE], [])
     connection.core.confirm_subscribe(1, [0])
     await gateway.answers(connection)
-    assert (gateway.seen, gateway.wills, len(gateway.clients)) == ([SUBSCRIBE, PUBLISH], wills, 0)
+    assert (gateway.seen, gateway.wills, len(gateway.registry)) == ([SUBSCRIBE, PUBLISH], wills, 0)
 
 
 async def test_a_will_is_published_if_the_client_closes_before_the_connack():
@@ -117,7 +117,7 @@ async def test_reconnects_keep_their_order_and_a_rejected_one_has_no_effect():
     for number in (3, 2, 1, 0):
         answer = Failure("wrong") if number == 1 else Success(ClientType.DEVICE, Rules(), "test")
         provider.answers[number].set_result(answer)
-    await until(lambda: len(gateway.clients) == 3)
+    await until(lambda: len(gateway.registry) == 3)
     for _ in range(3):
         gateway.grant()
     assert [packet.topic for packet in gateway.seen] == ["0", "2", "3"]
@@ -137,7 +137,7 @@ async def test_a_queued_connection_that_ends_lets_no_other_overtake(leaving):
 
 async def test_each_kind_waits_for_the_previous_one_and_pings_do_not():
     gateway = Gateway()
-    connection = gateway.accept(SUBSCRIBE, UNSUBSCRIBE, PUBLISH, PUBLISH, PingReq())
+    connection = gateway.open_accepted(SUBSCRIBE, UNSUBSCRIBE, PUBLISH, PUBLISH, PingReq())
     assert await gateway.answers(connection) == [PingResp()]
     assert gateway.seen == [SUBSCRIBE]
     connection.core.confirm_subscribe(1, [0])
@@ -151,7 +151,7 @@ async def test_each_kind_waits_for_the_previous_one_and_pings_do_not():
 @pytest.mark.parametrize("change", [SUBSCRIBE, UNSUBSCRIBE])
 async def test_subscription_changes_wait_for_publishes(change):
     gateway = Gateway()
-    connection = gateway.accept(PUBLISH)
+    connection = gateway.open_accepted(PUBLISH)
     connection.held_bytes = 1
     send(connection, PUBLISH, change)
     await turns(4)
@@ -165,7 +165,7 @@ async def test_subscription_changes_wait_for_publishes(change):
 async def test_each_duplicate_gets_a_pubrec_and_pubrel_may_be_pipelined():
     gateway = Gateway()
     first, duplicate = (Publish("t", qos=2, dup=dup, packet_id=7) for dup in (False, True))
-    connection = gateway.accept(first, duplicate, duplicate, duplicate, PubRel(7))
+    connection = gateway.open_accepted(first, duplicate, duplicate, duplicate, PubRel(7))
     assert await gateway.answers(connection) == []
     connection.core.confirm_publish(7)
     assert await gateway.answers(connection) == [PubRec(7)] * 4 + [PubComp(7)]
@@ -175,7 +175,7 @@ async def test_each_duplicate_gets_a_pubrec_and_pubrel_may_be_pipelined():
 async def test_a_reused_packet_id_waits_for_its_puback():
     gateway = Gateway()
     publishes = [Publish(topic, qos=1, packet_id=1) for topic in "ab"]
-    connection = gateway.accept(*publishes)
+    connection = gateway.open_accepted(*publishes)
     for count in (1, 2):
         assert gateway.seen == publishes[:count]
         connection.core.confirm_publish(1)
@@ -184,7 +184,7 @@ async def test_a_reused_packet_id_waits_for_its_puback():
 
 async def test_unconfirmed_subscribes_are_bounded():
     gateway = Gateway()
-    connection = gateway.accept(write_packet(SUBSCRIBE, V5) * 5_000)
+    connection = gateway.open_accepted(write_packet(SUBSCRIBE, V5) * 5_000)
     assert len(gateway.seen) == 1_000
     assert not gateway.sockets[connection].reading
 
@@ -202,7 +202,7 @@ async def test_a_stalled_backlog_drops_only_qos_0_so_that_pings_are_read(monkeyp
     monkeypatch.setattr("edge.gateway.connections.connection._STALL_TIMEOUT", 0)
     gateway = Gateway()
     kept = [Publish("t", qos=1, packet_id=3), Publish("t", properties=Properties(topic_alias=1))]
-    connection = gateway.accept(SUBSCRIBE, *kept, LARGE)
+    connection = gateway.open_accepted(SUBSCRIBE, *kept, LARGE)
     assert not gateway.sockets[connection].reading
     await until(gateway.sockets[connection].is_reading)
     send(connection, LARGE, PingReq())
@@ -217,15 +217,15 @@ async def test_a_closed_connection_is_abandoned_without_its_will(monkeypatch, ca
     monkeypatch.setattr("edge.gateway.connections.connection._DRAIN_TIMEOUT", seconds)
     gateway = Gateway()
     gateway.may_drain = lambda _: has_memory
-    gateway.accept(SUBSCRIBE, PUBLISH, Disconnect())
-    await until(lambda: not len(gateway.clients))
+    gateway.open_accepted(SUBSCRIBE, PUBLISH, Disconnect())
+    await until(lambda: not len(gateway.registry))
     assert (gateway.seen, gateway.wills) == ([SUBSCRIBE], [])
     assert "closed client 'id'" in caplog.text
 
 
 async def test_oversize_packets_are_logged(caplog):
     gateway = Gateway()
-    connections = [gateway.accept(b"\x30\x80\x80\x40"), gateway.open(b"\x10\x80\x80\x20")]
+    connections = [gateway.open_accepted(b"\x30\x80\x80\x40"), gateway.open(b"\x10\x80\x80\x20")]
     assert [connection.core.state for connection in connections] == [State.CLOSED] * 2
     publish, connect = caplog.messages
     assert "'id'" in publish
@@ -246,5 +246,5 @@ async def test_a_bridge_subscribes_with_no_local_and_retain_as_published():
 
 async def test_a_bridge_connects_without_its_will_if_its_rules_omit_the_state_topic():
     gateway = Gateway(allowing(Rules(publish=("up/.*",))))
-    connection = await gateway.let_in(will=Will("$SYS/broker/connection/id/state"))
+    connection = await gateway.accept(will=Will("$SYS/broker/connection/id/state"))
     assert connection.will is None
