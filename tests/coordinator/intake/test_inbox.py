@@ -1,0 +1,105 @@
+"""Records that a plain Kafka producer writes to `tbmq.msg.inbox`. No router runs, so all routes are pending."""
+
+import pytest
+from confluent_kafka import Producer
+
+from contracts import publish_record
+from contracts.probe_record import PROBE_KEY
+from contracts.publish_record import RouteHit
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.transactions import Transaction
+from tests.live.peers import PATIENCE, Peer, eventually
+
+pytestmark = pytest.mark.live
+
+INVALID = [
+    (None, "no key", {}),
+    (b"\xff", "not UTF-8", {}),
+    ("a/+", "wildcard", {}),
+    ("$SYS/mine", "reserved", {}),
+    ("$delayed/soon/a", "no delay", {}),
+    ("a", "no such QoS", {"qos": "3"}),
+    ("a", bytes(2 << 20), {}),
+]
+
+
+def produce(cluster, *records):
+    producer = Producer(
+        {"bootstrap.servers": cluster.kafka, "enable.idempotence": True, "message.max.bytes": 3 << 20}
+    )
+    for key, value, headers in records:
+        producer.produce(cluster.topics.inbox, value, key, partition=0, headers=headers)
+    assert producer.flush(PATIENCE) == 0
+
+
+def committed(cluster, topic):
+    with Offsets(cluster.kafka, committed=False) as offsets, RangeReader(cluster.kafka) as ranges:
+        return [
+            publish_record.decode(record.key(), record.value(), record.headers())
+            for partition, end in offsets.ends(topic).items()
+            for record in ranges.records(topic, partition, 0, end)
+            if not record.key().startswith((PROBE_KEY.encode(), b"$SYS/brokers"))
+        ]
+
+
+async def processed(node, count):
+    await eventually(lambda: node.counters.inbox_records >= count, "the inbox is read")
+
+
+async def test_records_get_routes_and_retain_and_invalid_ones_are_skipped(cluster, start):
+    gateway, address = await start("gw1")
+    client = await Peer.connect(address)
+    await client.subscribe("live/+")
+    retain = {"retain": "1", "qos": "1", "user-property:unit": "C"}
+    valid = [
+        ("live/a", "1", {"node": "gw9"}),
+        ("state/a", "2", retain),
+        ("state/b", "3", retain),
+        ("state/b", None, retain),
+    ]
+    produce(cluster, *INVALID, *valid)
+    await processed(gateway, len(INVALID) + len(valid))
+
+    assert gateway.counters.intake_rejected_records == len(INVALID)
+    published = committed(cluster, cluster.topics.publishes)
+    assert sorted((one.topic, one.payload, one.node, list(one.routes)) for one in published) == [
+        ("live/a", b"1", "", [RouteHit("live/+", "gw1")]),
+        ("state/a", b"2", "", []),
+        ("state/b", b"", "", []),
+        ("state/b", b"3", "", []),
+    ]
+    await client.subscribe("state/b", "state/a")
+    [copy] = await client.take()
+    assert (copy.payload, copy.qos, copy.retain, copy.properties.user_properties) == (
+        b"2",
+        1,
+        True,
+        (("unit", "C"),),
+    )
+    client.client.drop()
+
+
+async def test_exactly_once_across_an_aborted_transaction_and_a_coordinator_change(
+    cluster, start, monkeypatch
+):
+    flush, failures = Transaction.flush, [KafkaNotReadyError("injected after the publish was written")]
+
+    def failing_flush(transaction):
+        flush(transaction)
+        if failures:
+            raise failures.pop()
+
+    first, _ = await start("c1", role="coordinator")
+    monkeypatch.setattr(Transaction, "flush", failing_flush)
+    produce(cluster, ("t", "1", {"retain": "1"}))
+    await processed(first, 1)
+    assert not failures
+    await first.stop()
+    produce(cluster, ("t", "2", {"retain": "1"}))
+    second, _ = await start("c2", role="coordinator")
+    await processed(second, 1)
+
+    for topic in (cluster.topics.publishes, cluster.topics.retained):
+        assert [one.payload for one in committed(cluster, topic) if one.topic == "t"] == [b"1", b"2"]
