@@ -25,6 +25,7 @@ class ClientState:
         "handle",
         "headers",
         "held_bytes",
+        "id",
         "incoming",
         "is_given_up",
         "is_kept",
@@ -40,6 +41,8 @@ class ClientState:
     )
 
     def __init__(self) -> None:
+        self.id = ""
+        """The connection id; empty until it requests a session."""
         self.client_id = ""
         self.headers: Headers = []
         """The headers that all its publish records begin with."""
@@ -74,8 +77,3 @@ class ClientState:
         """Called when none of its publishes waits for Kafka any more."""
         self.wants_more: Callable[[], None] | None = None
         """Called when the in-flight window or the write buffer may have room again."""
-
-    @property
-    def id(self) -> str:
-        """The connection id; empty until it asks for a session."""
-        return "" if self.handle is None else self.handle.id
