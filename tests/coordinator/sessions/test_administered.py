@@ -92,10 +92,13 @@ class Operator:
         return [(one.subscribed_filter, one.qos, one.kind, one.node) for one in found]
 
 
+@pytest.mark.parametrize("role", ["combined", "edge"])
 async def test_from_first_sight_to_the_end(
-    administered: AdministeredClients, start: Starting, unique: Callable[[str], str]
+    administered: AdministeredClients, start: Starting, unique: Callable[[str], str], role: str
 ) -> None:
-    (_, one), (_, other) = await start("gw1"), await start("gw2")
+    if role == "edge":
+        await start("co1", role="coordinator")
+    (_, one), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
     operator, cluster, name = Operator(administered), administered, unique("dev/ü")
     assert await operator.do(
         cluster.view.follows.wait_for, lambda: cluster.view.follows.standing().state == UP, PATIENCE
@@ -158,7 +161,7 @@ async def test_from_first_sight_to_the_end(
     held = cluster.view.retained.get("r/1")
     assert held is not None
     assert (await operator.do(cluster.payloads.read, "r/1", held.place)).payload == b"kept"
-    assert held.node in ("gw1", "gw2")
+    assert held.node in (("co1",) if role == "edge" else ("gw1", "gw2"))
     await operator.do(cluster.delete_retained, "r/1")
     assert cluster.view.retained.get("r/1") is None
     with pytest.raises(NotFoundError):
