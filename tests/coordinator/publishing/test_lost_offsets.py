@@ -101,7 +101,7 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     appender = Appender(brokers.bootstrap, fatal.set_result)
     brokers.fail_next_produce(KafkaError.INVALID_TIMESTAMP)
-    Probing(TOPICS.publishes, 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None).hurry()
+    Probing(TOPICS.publishes, 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None).start()
     assert "NTP" in str(await asyncio.wait_for(fatal, 20))
 
 
