@@ -8,6 +8,7 @@ import pytest
 
 from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionBatch, Position, Repeats
+from coordinator.forwarding import writer
 from kafkaio.clients import new_admin, new_producer
 from kafkaio.errors import OffsetsRewoundError
 from stores import open_store
@@ -21,7 +22,8 @@ CLIENTS = list({partition_of(b"device%d" % n, 4): f"device{n}" for n in range(50
 
 
 @pytest.mark.system
-async def test_an_edge_outlasts_a_rebalance_and_the_deletion_of_its_downlink(cluster, start):
+async def test_an_edge_outlasts_a_rebalance_and_the_deletion_of_its_downlink(cluster, start, monkeypatch):
+    monkeypatch.setitem(writer._SETTINGS, "message.timeout.ms", 1_000)
     producer, admin, sources = new_producer(cluster.kafka), new_admin(cluster.kafka), count(1_000_000)
     await start("gw1")
     _, edge = await start("edge1", role="edge", max_queued=50)

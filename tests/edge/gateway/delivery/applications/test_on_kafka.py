@@ -100,10 +100,11 @@ class Router:
 
 
 @pytest.fixture
-async def two(start: Starting) -> tuple[MqttAddress, MqttAddress]:
-    """A combined gateway and an edge."""
-    _, one = await start("gw1", application_clients="app.*")
-    _, other = await start("edge1", role="edge", application_clients="app.*")
+async def two(start: Starting, request) -> tuple[MqttAddress, MqttAddress]:
+    """Two gateways; a parameter gives the second one's role."""
+    roles = {"gw1": "combined", "gw2": getattr(request, "param", "combined")}
+    starting = (start(node, role=role, application_clients="app.*") for node, role in roles.items())
+    (_, one), (_, other) = await asyncio.gather(*starting)
     return one, other
 
 
@@ -114,7 +115,11 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
     return name if request.param == "hashed" else name.replace("-", "x")
 
 
-@pytest.mark.parametrize("version", [4, 5])
+@pytest.mark.parametrize(
+    ("version", "two", "client_id"),
+    [(4, "combined", "plain"), (5, "combined", "hashed"), (5, "edge", "plain")],
+    indirect=["two", "client_id"],
+)
 async def test_what_came_while_it_was_away(
     cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str, version: int
 ) -> None:
