@@ -76,7 +76,7 @@ class Coordinator:
         )
         self.indicators = self._monitoring.indicators
         context.services.on_query(DescribeCluster, self._describe)
-        context.services.on_query(Heartbeat, lambda _peer, _query, answer: answer(LeaseRenewed()))
+        context.services.on_request(Heartbeat, lambda peer, _: peer.emit(LeaseRenewed()))
 
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.callback(self.forwarding.close)

@@ -19,7 +19,7 @@ class LocalLink:
     is_remote = False
 
     def __init__(self, context: CoordinatorContext, publish: Callable[[InboundMessage], None]) -> None:
-        self._publish = publish
+        self.publish = publish
         self._logs, self._services, self._appender = context.logs, context.services, context.appender
         self._loop = asyncio.get_running_loop()
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
@@ -35,10 +35,6 @@ class LocalLink:
     def stalled_for(self) -> float:
         """See `Link`."""
         return self._appender.stalled_for
-
-    def publish(self, message: InboundMessage) -> None:
-        """See `Link`."""
-        self._publish(message)
 
     def append(
         self,

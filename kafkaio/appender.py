@@ -142,7 +142,7 @@ class Appender:
             except BufferError:
                 return
             except KafkaException as error:
-                self._loop.call_soon(durable, error.args[0], Message(topic=topic, key=key))
+                self._loop.call_soon(self._reject, durable, error.args[0], Message(topic=topic, key=key))
             self._overflow.popleft()
 
     def _tick(self) -> None:
@@ -162,8 +162,17 @@ class Appender:
             for resume in ready:
                 resume()
         except Exception as error:
-            self.failure = error
-            if self._on_fatal is None:
-                log.exception("The Kafka producer has stopped")
-            else:
-                self._on_fatal(error)
+            self._fail(error)
+
+    def _reject(self, durable: Durable, error: KafkaError, record: Message) -> None:
+        try:
+            durable(error, record)
+        except Exception as raised:
+            self._fail(raised)
+
+    def _fail(self, error: Exception) -> None:
+        self.failure = error
+        if self._on_fatal is None:
+            log.error("The Kafka producer has stopped", exc_info=error)
+        else:
+            self._on_fatal(error)

@@ -24,7 +24,10 @@ class Gateway:
         self.config, self.counters = config, coordinator.counters
         link = LocalLink(coordinator.context, coordinator.publishing.publish)
         messages, control = open_downlinks(
-            config.connection, [one.name for one in config.topics.of_node(config.node)]
+            config.connection,
+            config.topics,
+            config.node,
+            [one.name for one in config.topics.of_node(config.node)],
         )
         _, boot = coordinator.context.me
         context = EdgeContext(

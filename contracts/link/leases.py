@@ -24,8 +24,8 @@ class Leave(Request, frozen=True):
 class Fence(Request, frozen=True):
     """Written to an edge's uplink by a session owner, when the edge does not release a connection in time."""
 
-    client_id: str
-    connection_id: str
+    client_id: Annotated[str, msgspec.Meta(max_length=65_535)]
+    connection_id: Annotated[str, msgspec.Meta(max_length=100)]
 
 
 class Serving(Event, frozen=True):
@@ -52,8 +52,8 @@ class LeaseRenewed(Event, frozen=True):
     """Shows that the link works in both directions."""
 
 
-class Heartbeat(Query[LeaseRenewed], frozen=True):
-    """Renews the lease, as every uplink record does."""
+class Heartbeat(Request, frozen=True):
+    """Renews the lease, as every uplink record does. `LeaseRenewed` follows."""
 
 
 class LeaseExpired(Event, frozen=True):

@@ -111,7 +111,7 @@ class Link(Protocol):
     def stalled_for(self) -> float:
         """Seconds for which writes have made no progress. Any thread may read it."""
 
-    def publish(self, message: InboundMessage) -> None:
+    def publish(self, message: InboundMessage, /) -> None:
         """Publish in the order of the calls. The caller bounds how many messages are unsettled."""
 
     def append(

@@ -49,7 +49,7 @@ class Commits:
         self._plain.close()
 
     def _write_subscriptions(self, decided: Mapping[Source, Effects]) -> None:
-        """Outside the transaction, which would hold up every node's barrier. Repeating them is harmless."""
+        """Outside the transaction, which would hold up every node's barrier. A successor repeats them in order."""
         with self._plain.batch() as produce:
             for effects in decided.values():
                 for sequence, record in effects.subscriptions:
@@ -72,6 +72,10 @@ class Commits:
         for record in effects.records:
             topic, partition = self._logs.destination(record.log, record.key)
             transaction.produce(topic, record.value, record.key, record.headers, partition)
+        state.next_offset = uplink.next_offset
+        transaction.produce(topics.edges, encode_edge(state), node.encode())
+        if not effects.can_answer:
+            return
         for wanted in effects.disconnects:
             transaction.produce(
                 topics.disconnects(node), session_event.encode_disconnect(wanted), wanted.client_id.encode()
@@ -79,5 +83,3 @@ class Commits:
         for event in [*effects.events, *([Committed(effects.results)] if effects.results else [])]:
             value, headers = wrap(event, state.boot, epoch=state.epoch)
             transaction.produce(topics.events(node), value, b"", headers, 0)
-        state.next_offset = uplink.next_offset
-        transaction.produce(topics.edges, encode_edge(state), node.encode())

@@ -8,7 +8,6 @@ from functools import partial
 
 from contracts.errors import ContractError
 from contracts.link.envelope import wrap
-from contracts.link.leases import LeaseExpired
 from contracts.link.messages import Event
 from coordinator.context import CoordinatorContext
 from coordinator.intake.sources import Effects, Source, Uplink
@@ -49,7 +48,7 @@ class RemotePeers:
     def _serve(self, node: str, effects: Effects) -> None:
         self._counters.uplink_records += effects.taken
         self._counters.fenced_connections += len(effects.disconnects)
-        self._counters.expired_leases += LeaseExpired() in effects.events
+        self._counters.expired_leases += effects.has_expired
         for record in effects.reports:
             self._context.logs.append(record.log, record.key, record.value, record.headers)
         if (epoch := self._epochs.get(node)) is None:

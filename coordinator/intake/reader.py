@@ -29,6 +29,7 @@ class EdgeDiscovery:
     def __init__(self, kafka: Kafka, topics: KafkaTopics, stopping: threading.Event) -> None:
         self.nodes: frozenset[str] = frozenset()
         """The nodes that have an uplink topic."""
+        self.has_listed = False
         self._kafka, self._stopping = kafka, stopping
         self._pattern = re.compile(f"{re.escape(topics.uplink_prefix)}({NODE_ID_PATTERN})")
         self.thread = threading.Thread(target=self._run, name="edge-discovery", daemon=True)
@@ -42,6 +43,7 @@ class EdgeDiscovery:
                 except KafkaException as error:
                     log.debug("Cannot list the uplink topics: %s", error)
                 self.nodes = frozenset(found[1] for found in map(self._pattern.fullmatch, names) if found)
+                self.has_listed = bool(names)
                 self._stopping.wait(max(_LISTING_INTERVAL, len(names) * _LISTING_SECONDS_PER_TOPIC))
 
 

@@ -32,6 +32,7 @@ from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
 
 NO_ENVELOPE = Envelope("", "")
+_SUBSCRIPTION_BYTES = 1_000_000  # that topic has Kafka's default limit; `Transaction` checks the others
 _LOGS = {log.value: log for log in Log}
 _LEASE_REQUESTS = {kind.__name__: kind for kind in (Join, Leave, Fence)}
 
@@ -59,17 +60,16 @@ class Entry(NamedTuple):
 def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        return Entry(
-            offset_of(record), NO_ENVELOPE, _message(record, record_headers(record), "", NO_ENVELOPE)
-        )
+        return Entry(offset_of(record), NO_ENVELOPE, _message(record, _headers(record), "", NO_ENVELOPE))
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
 
 
 def read_uplink(record: Message, node: str) -> Entry:
     """A record of this node's uplink."""
-    offset, headers, envelope = offset_of(record), record_headers(record), NO_ENVELOPE
+    offset, envelope = offset_of(record), NO_ENVELOPE
     try:
+        headers = _headers(record)
         envelope = read_envelope(headers)
         if envelope.kind == PUBLISH:
             return Entry(offset, envelope, _message(record, headers, node, envelope))
@@ -82,6 +82,13 @@ def read_uplink(record: Message, node: str) -> Entry:
         return Entry(offset, envelope, record.value() or b"")
     except ContractError as error:
         return Entry(offset, envelope, error)
+
+
+def _headers(record: Message) -> RecordHeaders:
+    try:
+        return record_headers(record)
+    except (UnicodeDecodeError, SystemError):  # Kafka does not check, and the client library fails
+        raise RecordError("a header's name is not UTF-8") from None
 
 
 def _message(record: Message, headers: RecordHeaders, node: str, envelope: Envelope) -> InboundMessage:
@@ -136,6 +143,8 @@ def _session_record(record: LogRecord, node: str) -> LogRecord:
 def _checked(record: LogRecord, node: str) -> LogRecord:
     """Raises `ContractError` unless this node may write the record."""
     log, key, value, headers, _ = record
+    if log is Log.SUBSCRIPTIONS and len(key) + len(value or b"") > _SUBSCRIPTION_BYTES:
+        raise RecordError("a subscription's record is too large")
     author = node
     match log:
         case Log.SESSION_EVENTS:

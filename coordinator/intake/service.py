@@ -13,6 +13,7 @@ from contracts.link.port import InboundMessage, Result
 from contracts.partitioner import partition_of
 from coordinator.context import CoordinatorContext
 from coordinator.intake.commits import Commits
+from coordinator.intake.expiry import has_expired
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.peers import Epochs, RemotePeers
 from coordinator.intake.reader import EdgeDiscovery, SourceReader
@@ -20,7 +21,7 @@ from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.node_topics import node_topic
 from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import KafkaException, Message
+from kafkaio import Message
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
@@ -53,6 +54,7 @@ class Intake(Role[IntakePartition]):
         self._reader = SourceReader(context.kafka)
         self._publisher = publishing.batch_publisher(self.worker.stopping.is_set)
         self._commits = Commits(context, self._publisher)
+        self._offsets = Offsets(context.kafka, committed=False, timeout=_RETRY)
         self._peers = RemotePeers(context)
         self._epochs: Epochs = {}
 
@@ -66,7 +68,7 @@ class Intake(Role[IntakePartition]):
         self.worker.stop()
         if self._discovery.thread.is_alive():
             self._discovery.thread.join()
-        for client in (self._reader, self._publisher, self._commits):
+        for client in (self._reader, self._offsets, self._publisher, self._commits):
             client.close()
         self._loop.call_soon_threadsafe(self._peers.update, {}, {})
 
@@ -89,13 +91,8 @@ class Intake(Role[IntakePartition]):
         records = self._reader.poll(sources, _IDLE if sources else 0)
         decided = {source: Effects() for source in records if not isinstance(source, Uplink)}
         for uplink in uplinks:
-            has_expired = uplink not in records and uplink.is_overdue and self._is_silent(uplink, nodes)
-            if (has_expired or uplink in records or not uplink.is_announced) and self._can_answer(uplink):
-                effects = decided[uplink] = Effects()
-                if not uplink.is_announced:
-                    uplink.announce(effects)
-                if has_expired:
-                    uplink.expire(effects)
+            if (effects := self._begin(uplink, has_records=uplink in records)) is not None:
+                decided[uplink] = effects
         self._decide(records, decided)
         if changed := {source: effects for source, effects in decided.items() if effects.needs_commit}:
             self._commits.commit(batch, changed)
@@ -140,23 +137,28 @@ class Intake(Role[IntakePartition]):
         for source in postponed:
             self._reader.pause(source, _RETRY)
 
-    def _can_answer(self, uplink: Uplink) -> bool:
-        """Pause an edge with an unavailable topic, which would fail the transaction of all (I11)."""
-        if uplink.paused_until > time.monotonic():
-            return False
+    def _begin(self, uplink: Uplink, *, has_records: bool) -> Effects | None:
+        """An uplink's effects before its records; None if it has no part in this batch."""
+        now, discovery = time.monotonic(), self._discovery
+        if uplink.paused_until > now:
+            return None
+        is_deleted = discovery.has_listed and uplink.node not in discovery.nodes
+        expires = not has_records and has_expired(uplink, self._offsets, is_deleted=is_deleted)
+        is_unannounced = uplink.state.lease_ms and not uplink.is_announced
+        if not (has_records or expires or is_unannounced):
+            return None
+        # An unavailable topic would fail the transaction of all edges (I11). Such an edge waits, for one lease.
         written = (
             node_topic(self._topics, uplink.node, name)
             for name in (KafkaTopics.events, KafkaTopics.disconnects)
         )
-        if unavailable := self._context.destinations.unavailable(written):
+        effects = Effects(can_answer=not self._context.destinations.unavailable(written))
+        since = uplink.unanswerable_since = None if effects.can_answer else uplink.unanswerable_since or now
+        if since is not None and (now - since) * 1_000 < uplink.state.lease_ms and not expires:
             self._reader.pause(uplink, _RETRY)
-        return not unavailable
-
-    def _is_silent(self, uplink: Uplink, nodes: Collection[str]) -> bool:
-        """Whether the edge has really written nothing. If Kafka or this coordinator is at fault, it gets more time."""
-        uplink.heard_at = time.monotonic()
-        try:
-            with Offsets(self._context.kafka, committed=False, timeout=_RETRY) as offsets:
-                return offsets.end(uplink.topic) <= uplink.next_offset
-        except KafkaException:
-            return uplink.node not in nodes  # its uplink was deleted
+            return None
+        if expires or (since is not None and uplink.state.lease_ms):
+            uplink.expire(effects)
+        elif is_unannounced:
+            uplink.announce(effects)
+        return effects

@@ -11,7 +11,7 @@ from contracts import session_event
 from contracts.errors import ContractError
 from contracts.link import messages
 from contracts.link.envelope import Envelope
-from contracts.link.leases import EdgeRecord, Fence, Join, LeaseExpired, Leave, Serving
+from contracts.link.leases import EdgeRecord, Fence, Heartbeat, Join, LeaseExpired, Leave, Serving
 from contracts.link.messages import Event
 from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
 from contracts.session_event import ConnectionEnded, DisconnectWanted
@@ -44,6 +44,9 @@ class Effects:
     """Handled after the commit."""
     needs_commit: bool = False
     """False if there were only requests: a successor that reads them again drops them by their epoch."""
+    has_expired: bool = False
+    can_answer: bool = True
+    """False while the edge's own topics are unavailable; nothing is written to them then."""
     taken: int = 0
     rejected: int = 0
 
@@ -98,13 +101,9 @@ class Uplink(Source):
         self.node, self.state = node, state
         self.is_announced = not state.lease_ms
         """False while a live edge does not know that this coordinator serves it."""
-        self.heard_at = time.monotonic()
+        self.heard_at = self.checked_at = time.monotonic()
+        self.unanswerable_since: float | None = None
         self._coordinator, self._is_clean_at = coordinator, is_clean_at
-
-    @property
-    def is_overdue(self) -> bool:
-        """Whether this coordinator has read nothing from the edge for a whole lease."""
-        return 0 < self.state.lease_ms < (time.monotonic() - self.heard_at) * 1_000
 
     def read(self, record: Message) -> Entry:
         """See `Source`."""
@@ -113,7 +112,7 @@ class Uplink(Source):
     def announce(self, effects: Effects) -> None:
         """Begin a new epoch."""
         self.state.epoch += 1
-        self.is_announced = effects.needs_commit = True
+        self.is_announced, effects.needs_commit = effects.can_answer, True
         effects.events = [Serving(self._coordinator)]
         effects.requests = [_as_request(Fence("", connection_id)) for connection_id in self.state.fenced]
 
@@ -122,7 +121,7 @@ class Uplink(Source):
         log.warning("The lease of edge %s has expired", self.node)
         self.state.lease_ms, self.state.fenced = 0, set()
         effects.events.append(LeaseExpired())
-        effects.needs_commit = True
+        effects.needs_commit = effects.has_expired = True
 
     def _apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
         _, envelope, content = entry
@@ -138,9 +137,18 @@ class Uplink(Source):
             if envelope.sequence <= self.state.sequence:
                 return  # a producer that has lost its id may repeat records
             self.state.sequence, self.heard_at = envelope.sequence, time.monotonic()
+            if envelope.kind == Heartbeat.__name__:
+                self._heartbeat(envelope.epoch, effects)
         result = self._take(entry, prepared, effects, has_lease=is_latest and self.state.lease_ms > 0)
         if is_latest and envelope.wants_result:
             effects.results[envelope.sequence] = result
+
+    def _heartbeat(self, epoch: int, effects: Effects) -> None:
+        """Repeat what the edge evidently does not know: its events may have outlived their topic's retention."""
+        effects.needs_commit = True  # share dispatchers watch the edge's record
+        missed = Serving(self._coordinator) if self.state.lease_ms else LeaseExpired()
+        if (not self.state.lease_ms or epoch != self.state.epoch) and missed not in effects.events:
+            effects.events.append(missed)
 
     def _take(
         self, entry: Entry, prepared: Prepared | Result, effects: Effects, *, has_lease: bool

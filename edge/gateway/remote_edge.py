@@ -41,7 +41,9 @@ class RemoteEdge:
         downlinks = [topic.name for topic in topics.of_edge(node) if topic.name != topics.uplink(node)]
         check_access(kafka, read=downlinks, write=[topics.uplink(node)])
         create_edge_topics(kafka, topics, node)
-        self._messages, self._control = open_downlinks(kafka, downlinks, consumer_settings(kafka))
+        self._messages, self._control = open_downlinks(
+            kafka, topics, node, downlinks, consumer_settings(kafka)
+        )
         self._appender = Appender(kafka, on_fatal, LARGEST_RECORD_BYTES, producer_settings(kafka))
         self._link = RemoteLink(topics, node, self._boot, self._appender, self._control)
         self._shutdown = AsyncExitStack()

@@ -57,3 +57,9 @@ async def test_a_fatal_error_is_not_reported_as_the_rejection_of_records(brokers
     reports.append(send(appender.enqueue, b"x"))
     assert appender.flush(60) > 0
     assert not any(report.done() for report in reports)
+
+
+async def test_a_callback_that_raises_on_a_rejection_is_fatal(brokers):
+    fatal = asyncio.get_running_loop().create_future()
+    Appender(brokers.bootstrap, fatal.set_result).enqueue("t", bytes(3 << 20), b"k", [], lambda *_: 1 / 0)
+    assert isinstance(await asyncio.wait_for(fatal, 10), ZeroDivisionError)

@@ -7,12 +7,13 @@ from collections.abc import Callable, Iterable, Mapping
 from itertools import groupby
 from typing import Any
 
+from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException, Message, TopicPartition
 from kafkaio.batches import Batch
 from kafkaio.clients import START_TIMEOUT
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
-from kafkaio.reader import Change, LogReader
+from kafkaio.reader import LogReader
 
 
 class Downlinks:
@@ -31,11 +32,10 @@ class Downlinks:
     def follow(self, topic: str, take: Callable[[list[Message]], None]) -> None:
         """Call `take` in the event loop with the records of a topic. An exception in it ends the process (I16)."""
         self._takers[topic] = take
-        self._reader.change(Change.ADD, TopicPartition(topic, 0, self._starts[topic]))
 
     def start(self) -> None:
-        """Start reading."""
-        self._reader.start()
+        """Start reading all topics, because one that is added later would wait for the fetch in flight."""
+        self._reader.start(TopicPartition(topic, 0, offset) for topic, offset in self._starts.items())
 
     def stop(self) -> None:
         """Stop reading. Blocks."""
@@ -43,19 +43,26 @@ class Downlinks:
 
     def _take(self, batch: Batch) -> None:
         for topic, records in groupby(batch.records, Message.topic):
-            self._takers[topic](list(records))
+            if take := self._takers.get(topic):  # until then, the node has no clients
+                take(list(records))
 
 
 def open_downlinks(
-    kafka: Kafka, topics: Iterable[str], overrides: Mapping[str, Any] | None = None
+    kafka: Kafka,
+    topics: KafkaTopics,
+    node: str,
+    own: Iterable[str],
+    overrides: Mapping[str, Any] | None = None,
 ) -> tuple[Downlinks, Downlinks]:
-    """The readers for messages and for answers, from the topics' present ends; raises `KafkaNotReadyError`."""
+    """The readers for messages and for answers, from the present ends of `own`; raises `KafkaNotReadyError`."""
     try:
         with Offsets(kafka, timeout=START_TIMEOUT) as offsets:
-            ends = offsets.ends_of([(topic, 0) for topic in topics])
+            ends = offsets.ends_of([(topic, 0) for topic in own])
     except KafkaException as error:
         raise KafkaNotReadyError(
             f"Cannot read this node's topics: {error.args[0].str()}. Check Kafka at {kafka}."
         ) from None
     starts = {topic: end for (topic, _), end in ends.items()}
-    return Downlinks(kafka, "messages", starts, overrides), Downlinks(kafka, "control", starts, overrides)
+    routed = (topics.downlink(node), topics.share_downlink(node), topics.persisted_downlink(node))
+    messages = {topic: starts.pop(topic) for topic in routed}
+    return Downlinks(kafka, "messages", messages, overrides), Downlinks(kafka, "control", starts, overrides)

@@ -25,10 +25,12 @@ class Lease:
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._asked_at: float | None = None
+        link.listen(LeaseRenewed, self._renewed)
 
     async def acquire(self) -> ClusterInfo:
         """Join the cluster, waiting for a coordinator for as long as it takes."""
         self._link.send(Join(round(self._seconds * 1_000)))
+        self._beat()
         while not self._link.served.is_set():
             try:
                 await asyncio.wait_for(self._link.served.wait(), _OVERDUE)
@@ -36,7 +38,6 @@ class Lease:
                 log.warning(
                     "Waiting for a coordinator; run `sluicemq coordinator` or `sluicemq gateway` near Kafka"
                 )
-        self._beat()
         answers: asyncio.Queue[ClusterInfo] = asyncio.Queue()
         self._link.ask(DescribeCluster(), answers.put_nowait)
         return await answers.get()
@@ -60,7 +61,9 @@ class Lease:
         self._timer = self._loop.call_later(min(self._seconds / _HEARTBEATS, _LONGEST_INTERVAL), self._beat)
         if self._asked_at is None:
             self._asked_at = time.monotonic()
-            self._link.ask(Heartbeat(), self._renewed)
+        elif self._link.stalled_for > _OVERDUE:
+            return  # one is in the producer's queue already
+        self._link.send(Heartbeat())
 
     def _renewed(self, _: LeaseRenewed) -> None:
         self._asked_at = None

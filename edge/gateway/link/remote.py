@@ -11,7 +11,7 @@ from typing import Any, get_args
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.envelope import Envelope, read_envelope
-from contracts.link.leases import Committed, Serving
+from contracts.link.leases import Committed, LeaseExpired, Serving
 from contracts.link.messages import AnswerT, CoordinatorChanged, Event, EventT, Query, Request
 from contracts.link.port import Done, InboundMessage, Log
 from edge.gateway.link.downlinks import Downlinks
@@ -98,10 +98,10 @@ class RemoteLink:
         if envelope.boot != self._boot:
             if is_serving and self.served.is_set():
                 self._notify(Superseded())
-        elif is_serving:
+        elif is_serving and envelope.epoch != self._epoch:
             logger.info("Coordinator %s serves this edge", messages.decode(Serving, value).coordinator)
             self._begin_epoch(envelope.epoch)
-        elif envelope.epoch != self._epoch:
+        elif envelope.epoch != self._epoch and envelope.kind != LeaseExpired.__name__:
             return  # from a coordinator that has been replaced
         elif (asked := self._queries.pop(envelope.sequence, None)) is not None:
             query, answered = asked

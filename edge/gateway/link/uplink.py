@@ -29,14 +29,20 @@ class UplinkWriter:
         self._topic, self._boot, self._appender = topic, boot, appender
         self._sequence = count(1)
         self._uncommitted: dict[int, Done] = {}
+        self._last_waiting: dict[str, InboundMessage] = {}
+        """By connection, the newest publish whose acknowledgement waits for the coordinator."""
 
     def publish(self, message: InboundMessage) -> None:
         """Most messages are settled by this one append (I1).
 
         Retained messages (I9), a persistent session's QoS 2 (I5) and delayed messages, which a quota may reject, wait
-        for the coordinator.
+        for the coordinator. So do those acknowledged after them, or a fence would let them overtake (I3).
         """
         waits = bool(message.retain or message.exchange or message.topic.startswith(DELAYED_PREFIX))
+        settle: Done = message.settle
+        if message.qos and (waits or message.connection_id in self._last_waiting):
+            self._last_waiting[message.connection_id] = message
+            waits, settle = True, partial(self._settle_waiting, message)
         envelope = Envelope(
             PUBLISH,
             self._boot,
@@ -46,7 +52,7 @@ class UplinkWriter:
             waits,
             message.exchange,
         )
-        self._write(envelope, message.topic.encode(), message.payload, message.headers, message.settle)
+        self._write(envelope, message.topic.encode(), message.payload, message.headers, settle)
 
     def append(
         self,
@@ -76,6 +82,11 @@ class UplinkWriter:
         for sequence, result in event.results.items():
             if (done := self._uncommitted.pop(sequence, None)) is not None:
                 done(result)
+
+    def _settle_waiting(self, message: InboundMessage, result: Result) -> None:
+        if self._last_waiting.get(message.connection_id) is message:
+            del self._last_waiting[message.connection_id]
+        message.settle(result)
 
     def _write(
         self,

@@ -59,6 +59,9 @@ class Clients:
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Request the session of an authenticated client."""
+        if self._link.stalled_for > GRANT_TIMEOUT:  # each retry would add to the queue for Kafka (I1)
+            self._refuse(connection, ReasonCode.SERVER_UNAVAILABLE)
+            return
         handle = self._policy.apply(connection, event.packet)
         if isinstance(handle, ReasonCode):
             self._refuse(connection, handle)

@@ -4,7 +4,16 @@ import pytest
 
 from contracts import persisted_record, publish_record, session_event, subscription_record
 from contracts.link.envelope import wrap
-from contracts.link.leases import EdgeRecord, Fence, Heartbeat, Join, LeaseExpired, Leave, Serving
+from contracts.link.leases import (
+    DescribeCluster,
+    EdgeRecord,
+    Fence,
+    Heartbeat,
+    Join,
+    LeaseExpired,
+    Leave,
+    Serving,
+)
 from contracts.link.port import FENCED, InboundMessage, Log, Result
 from contracts.session_event import CommandGiven, ConnectionEnded
 from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
@@ -118,8 +127,8 @@ def test_a_repeated_record_is_dropped(topic):
 
 
 def test_requests_need_the_current_epoch_and_no_transaction(topic):
-    topic.writer.request(Heartbeat(), 0)
-    current = topic.writer.request(Heartbeat(), 1)
+    topic.writer.request(DescribeCluster(), 0)
+    current = topic.writer.request(DescribeCluster(), 1)
     effects = topic.effects()
     assert [envelope.sequence for envelope, _ in effects.requests] == [current]
     assert not effects.needs_commit
@@ -141,6 +150,8 @@ def test_the_node_the_routes_and_the_time_are_not_the_edges_to_choose(topic):
     [
         lambda t: t.enqueue("uplink", b"", b"t", []),
         lambda t: t.enqueue("uplink", b"", b"t", [("link", b"\xc1")]),
+        lambda t: t.fence("x" * 1_500_000),
+        lambda t: t.append(Log.SUBSCRIPTIONS, subscription_record.encode_key("c" * 2_200_000, "t"), None),
         lambda t: t.publish("a/#"),
         lambda t: t.publish("$SYS/brokers/other/uptime"),
         lambda t: t.append(Log.SESSION_EVENTS, b"c", ended("other")),
@@ -158,3 +169,19 @@ def test_a_bad_record_is_counted_and_skipped(topic, write):
     effects = topic.effects()
     assert (effects.rejected, names(effects)) == (1, ["good"])
     assert effects.records == effects.subscriptions == effects.reports == []
+
+
+def test_an_edge_that_missed_an_event_gets_it_again(topic):
+    topic.writer.request(Heartbeat(), 0)
+    assert topic.effects().events == [Serving("gw")]
+    topic.uplink.expire(Effects())
+    topic.writer.request(Heartbeat(), 1)
+    effects = topic.effects()
+    assert (effects.events, effects.needs_commit) == ([LeaseExpired()], True)
+
+
+def test_no_publish_overtakes_one_that_a_fence_drops(topic):
+    topic.fence()
+    topic.publish("first", exchange=1)
+    topic.publish("second")
+    assert topic.effects().results == {2: FENCED, 3: FENCED}
