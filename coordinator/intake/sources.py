@@ -133,7 +133,7 @@ class Uplink(Source):
             effects.results.clear()
             self.announce(effects)
         is_latest = envelope.boot == self.state.boot
-        if is_latest:
+        if is_latest and envelope.sequence:
             if envelope.sequence <= self.state.sequence:
                 return  # a producer that has lost its id may repeat records
             self.state.sequence, self.heard_at = envelope.sequence, time.monotonic()
