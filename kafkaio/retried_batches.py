@@ -33,7 +33,7 @@ class RetriedBatches(Generic[Item]):
             failures: The exceptions that cause a retry.
             what: What is being read, for the log; `%d` is the number of items.
             most: The largest batch; None for no limit.
-"""
+        """
         self._work = work
         self._is_wanted = is_wanted
         self._failures = failures

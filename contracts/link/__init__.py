@@ -1,1 +1,1 @@
-"""The interface between an edge and a coordinator. Start with `port`; the other modules hold each feature's messages."""
+"""The interface between an edge and a coordinator. Start with `port`; other modules hold each feature's messages."""

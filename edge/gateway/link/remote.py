@@ -99,7 +99,8 @@ class RemoteLink:
             if is_serving and self.served.is_set():
                 self._notify(Superseded())
         elif is_serving and envelope.epoch != self._epoch:
-            logger.info("Coordinator %s serves this edge", messages.decode(Serving, value).coordinator)
+            serving = messages.decode(Serving, value)
+            logger.info("Coordinator %s serves this edge", serving.coordinator)
             self._begin_epoch(envelope.epoch)
         elif envelope.epoch != self._epoch and envelope.kind != LeaseExpired.__name__:
             return  # from a coordinator that has been replaced
