@@ -114,3 +114,13 @@ async def let_time_pass(address: MqttAddress) -> None:
     """Return when more than a second has passed for the gateway: one and a half times a keep alive of one."""
     async with raw_connection(address, 4, keep_alive=1) as silent:
         assert await silent.until_end() == b""
+
+
+async def drain_uplink(address: MqttAddress) -> None:
+    """Return once what a gateway has accepted so far is visible to the whole cluster.
+
+    An edge acknowledges a publish, and closes a connection, before a coordinator has seen it. A CONNECT queues behind
+    those records.
+    """
+    async with raw_connection(address, 4):
+        pass

@@ -6,15 +6,17 @@ from collections.abc import Callable
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
+from contracts.application_shares import consumer_group, share_target
 from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel
 from kafkaio.topics import create_topics
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
-from tests.live.peers import Peer
+from tests.live.peers import Peer, eventually
 from tests.live.test_shared import LASTING, taken, together
 from tests.new_topics import await_leaders
 
@@ -178,6 +180,12 @@ async def test_they_share(
     assert together(got) == sent
     for one in members:
         await one.client.disconnect()
+    # DISCONNECT has no acknowledgement, and a member is chosen until its leave reaches the coordinator.
+    admin = AdminClient({"bootstrap.servers": stack.kafka})
+    group = consumer_group(KafkaTopics().prefix, "workers", share_target(f"{first_level}/+"))
+    await eventually(
+        lambda: not admin.describe_consumer_groups([group])[group].result().members, "all members have left"
+    )
     away = await publish(100, 150)
     back = await member(gw2, names[0])
     assert sorted(await back.payloads(50), key=int) == away

@@ -16,6 +16,7 @@ from edge.mqtt.properties import Properties
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import eventually
+from tests.live.raw import drain_uplink
 
 pytestmark = pytest.mark.live
 
@@ -203,6 +204,7 @@ async def test_qos_0_is_not_kept(
         await here.leave()
     await publisher.publish(topic, "away", 0)
     await publisher.publish(topic, "kept", 1)
+    await drain_uplink(gw1)
     async with device(gw2, client_id) as here:
         assert await here.take(1) == ["kept"]
 

@@ -22,7 +22,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from kafkaio.clients import new_producer
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1, V5, Peer, eventually, sibling, within
-from tests.live.raw import raw_connection
+from tests.live.raw import drain_uplink, raw_connection
 from tests.live.test_properties import PROPERTIES
 
 pytestmark = pytest.mark.live
@@ -94,6 +94,7 @@ async def test_one_of_qos_0_replaces_it_and_outlives_its_publishers_session(
     await passing.publish(topic, "new", 0, retain=True)
     await passing.publish(sibling(topic, f"{topic}-fence"), "the one before it is there too", 1)
     await passing.client.disconnect()
+    await drain_uplink(gw1)
     subscriber = await connect(gw2)
     await subscriber.subscribe(topic, qos=1)
     assert seen(await subscriber.take()) == [("new", True)]

@@ -15,7 +15,7 @@ from tests.edge.mqtt.packet_cases import NO_SHARES, hex_of
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, Peer
-from tests.live.raw import raw_connection
+from tests.live.raw import drain_uplink, raw_connection
 
 pytestmark = pytest.mark.live
 
@@ -93,9 +93,11 @@ async def test_members_offline(
     sent = await publish(0, 100)
     assert together(await taken([a, b], 100)) == sent
     await a.client.disconnect()
+    await drain_uplink(gw1)
     alone = await publish(100, 200)
     assert await b.payloads(100) == alone
     await b.client.disconnect()
+    await drain_uplink(gw2)
     parked = await publish(200, 250)
     b = await member(gw1, b_id)
     assert await b.payloads(50) == parked
@@ -176,6 +178,7 @@ async def test_a_queue_is_one_group(
     alone = await publish(20, 30)
     assert await other.payloads(10) == alone
     await other.client.disconnect()
+    await drain_uplink(gw2)
     away = await publish(30, 40)
     other = await connect(gw1, **lasting)
     assert await other.payloads(10) == away

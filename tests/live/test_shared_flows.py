@@ -10,6 +10,7 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from tests.live.conftest import Connecting
 from tests.live.device import V5, device
+from tests.live.raw import drain_uplink
 
 pytestmark = pytest.mark.live
 
@@ -54,6 +55,7 @@ async def test_a_message_of_qos_2_stays_with_its_member(
         assert await here.next() == PubRel(received.packet_id)
         other = await connect(gw2)
         await other.subscribe(group)
+    await drain_uplink(gw1)
     await publisher.publish(topic, "new", 2)
     assert await other.payloads() == ["new"]
     async with device(gw2, name, V5) as here:

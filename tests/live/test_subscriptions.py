@@ -9,6 +9,7 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, sibling
+from tests.live.raw import drain_uplink
 
 pytestmark = pytest.mark.live
 
@@ -78,6 +79,7 @@ async def test_no_local(
     await peer.subscribe(topic, qos=1, no_local=True)
     await other.subscribe(topic, qos=1)
     await peer.publish(topic, "own")
+    await drain_uplink(gw1)
     await other.publish(topic, "other's")
     assert await peer.payloads() == ["other's"]
     assert await other.payloads(2) == ["own", "other's"]
@@ -114,6 +116,7 @@ async def test_a_bridge_makes_no_loop(
         [message] = await bridge.take()
         assert (message.payload.decode(), message.retain) == (payload, retain)
         await bridge.publish(name, payload, 1, retain=message.retain)
+        await drain_uplink(gw2)
     await publisher.publish(name, "fence")
     assert await bridge.payloads() == ["fence"]
     came = await watcher.take(5)

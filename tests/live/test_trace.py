@@ -85,7 +85,9 @@ async def test_a_messages_way(
                         continue
                     if found["step"] == "routed" and found["filter"] != f"{topic}/#":
                         continue  # another test's subscription to everything has not ended yet
-                    ways.setdefault(found["message"], {})[found["step"]] = found
+                    # An edge does not learn a message's offset, so its publish id links the steps.
+                    key = found.get("publish") if gw1.node.startswith("edge") else found["message"]
+                    ways.setdefault(key, {})[found["step"]] = found
                     whole = next((way for way in ways.values() if way.keys() >= STEPS), None)
     assert received[whole["appended"]["publish"]]["node"] == gw1.node
     assert whole["sent"]["node"] == gw2.node
