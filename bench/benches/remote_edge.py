@@ -45,12 +45,14 @@ def measure_remote_edge(environment: Environment) -> Result:
     """An edge 80 ms from Kafka: its traffic, footprint and latency, and its effect on other gateways."""
     baseline = _connects_elsewhere(environment)
     with _remote_site(environment, "edge") as edge:
-        _measure_clients(environment, edge)
+        _measure_latency(environment, edge)
+        _measure_stall(environment, edge)
         # The combined gateway disturbs the others, so it joins only now.
         with _remote_site(environment, "combined") as combined:
+            _measure_latency(environment, combined)  # Meanwhile it finishes loading its partitions.
             _measure_idle(environment, [edge, combined])
             _measure_foreign_traffic(environment, [edge, combined])
-            _measure_clients(environment, combined)
+            _measure_stall(environment, combined)
     details = {"edge": edge.measured, "combined": combined.measured}
     figures = _figures(baseline, edge.measured, combined.measured, _STALL_SECONDS * environment.scale)
     return Result("remote-edge", "An edge with an 80 ms round trip to Kafka", figures, details=details)
@@ -72,15 +74,18 @@ def _connects_elsewhere(environment: Environment) -> list[float]:
     return uvloop.run(connect_times(environment.stack().mqtt, _CONNECT_SECONDS * environment.scale))
 
 
-def _measure_clients(environment: Environment, site: _Site) -> None:
-    environment.tell(f"{site.address.node}: connects, publishes and a stall")
+def _measure_latency(environment: Environment, site: _Site) -> None:
+    environment.tell(f"{site.address.node}: connects and publishes")
     connects = _connects_elsewhere(environment)
     pubacks = uvloop.run(puback_times(site.address, int(_PUBLISHES * environment.scale)))
+    site.measured.update(connect_p90=percentile(connects, 90) * 1e3, puback=median(pubacks) / _ROUND_TRIP)
+
+
+def _measure_stall(environment: Environment, site: _Site) -> None:
     seconds = _STALL_SECONDS * environment.scale
+    environment.tell(f"{site.address.node}: a stall of {seconds:.0f} s")
     stalled = uvloop.run(stall(site.relay, site.address, environment.stack().mqtt, seconds))
     site.measured.update(
-        connect_p90=percentile(connects, 90) * 1e3,
-        puback=median(pubacks) / _ROUND_TRIP,
         stalled_p90=percentile(stalled.connects, 90) * 1e3,
         stalled_longest=max(stalled.connects) * 1e3,
         disconnected=stalled.disconnected,
