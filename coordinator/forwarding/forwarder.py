@@ -22,7 +22,7 @@ from kafkaio.reader import Change, LogReader
 from stores.port import Store
 
 _TICK = 0.5  # seconds between checks of the streams' timers
-_SETTINGS = {"fetch.wait.max.ms": 100}  # a new partition waits for the fetch in flight
+_SETTINGS = {"fetch.wait.max.ms": 300}  # a new partition waits for the fetch in flight
 
 
 @dataclass(eq=False)

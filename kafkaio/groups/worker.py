@@ -38,7 +38,7 @@ _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
     "coordinator.query.interval.ms": 1_000,  # a frozen coordinator sends no error that would prompt a query
     "fetch.queue.backoff.ms": 10,
-    "fetch.wait.max.ms": 100,  # a partition that has just loaded waits for the fetch in flight
+    "fetch.wait.max.ms": 300,  # a partition that has just loaded waits for the fetch in flight
 }
 
 
