@@ -23,6 +23,7 @@ class ClientState:
         "client_id",
         "client_type",
         "handle",
+        "has_published",
         "headers",
         "held_bytes",
         "id",
@@ -46,6 +47,7 @@ class ClientState:
         self.client_id = ""
         self.headers: Headers = []
         """The headers that all its publish records begin with."""
+        self.has_published = False
         self.held_bytes = 0
         """Bytes of its publishes that wait for Kafka."""
         self.unconfirmed: deque[Any] = deque()

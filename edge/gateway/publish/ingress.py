@@ -98,7 +98,7 @@ class Ingress:
         if result.error is not None:
             self._failed(message, result)
         else:
-            message.reason = _SUCCESS
+            message.reason, connection.has_published = _SUCCESS, True
             if message.qos:
                 self._counters.durable += 1
             if result.offset >= 0:

@@ -105,8 +105,7 @@ class PacketHandler:
         identifier = next(iter(packet.properties.subscription_identifiers), None)
         reasons = [one.qos for one in wanted]
         request = _Request(filters, reasons, answer or (lambda _: None), wanted, identifier, by_administrator)
-        held = self._registry.local.view(connection)
-        if answer and not all(filter in held or is_group(filter) for filter in filters):
+        if answer and self._needs_floors(connection, filters):
             request.floors_known = self._floors.refresh()
         for span in slices(filters):
             self._queues.put(connection, self._subscribe, _Part(request, span), filters[span])
@@ -166,6 +165,17 @@ class PacketHandler:
             self._retained.asked(turn)
         self._writer.report_added(connection, added, partial(writes.expect, reported))
         writes.done()
+
+    def _needs_floors(self, connection: Connection, filters: Iterable[str]) -> bool:
+        """Not for a filter that another client here holds: its messages keep the offsets current.
+
+        That covers neither the client's own publishes (I15) nor the routes of an earlier persistent session.
+        """
+        local = self._registry.local
+        new = (filter for filter in filters if not local.holds(connection, filter) and not is_group(filter))
+        return any(
+            connection.has_published or connection.is_kept or not local.holders(filter) for filter in new
+        )
 
     def _add(
         self, turn: Turn, request: _Request, position: int, floors: tuple[int, ...], writes: PendingWrites
