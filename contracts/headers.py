@@ -55,10 +55,9 @@ def number(name: str, value: bytes | None, highest: int) -> int:
     Raises:
         RecordError: It is not such a number.
     """
-    shown = text(name, value)
-    if not (shown.isascii() and shown.isdigit() and len(shown) <= 20 and int(shown) <= highest):
-        raise RecordError(f"header {name} is {shown!r}: write a number from 0 to {highest}")
-    return int(shown)
+    if value and value.isdigit() and len(value) <= 20 and (found := int(value)) <= highest:
+        return found
+    raise RecordError(f"header {name} is {text(name, value)!r}: write a number from 0 to {highest}")
 
 
 def first(headers: Iterable[tuple[str, bytes | None]] | None, name: str) -> bytes | None:

@@ -13,6 +13,7 @@ from json.encoder import encode_basestring
 from contracts import headers as h
 from contracts import json_text
 from contracts.errors import RecordError
+from contracts.routed_record import ROUTED_HEADERS
 
 ROUTES_DDL = "array<struct<filter:string,kind:string,node:string>>"
 """Schema of the `routes` header's JSON, as Spark's from_json takes it."""
@@ -21,6 +22,8 @@ ROUTES_DDL = "array<struct<filter:string,kind:string,node:string>>"
 QOS_HEADERS = tuple((h.QOS, str(qos).encode()) for qos in range(3))
 RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
+_PLAIN_HEADERS = frozenset({h.CLIENT_ID, h.NODE, h.PROTOCOL, h.QOS, h.RETAIN, *ROUTED_HEADERS})
+"""Most messages have no others."""
 _UINT32 = 0xFFFF_FFFF
 
 
@@ -145,24 +148,18 @@ def decode(
     Raises:
         RecordError: The key is not a topic in UTF-8, or a header has a value that it can't have.
     """
-    fields: dict[str, bytes | None] = {}
-    user_properties = []
-    for name, header in headers or ():
-        if name.startswith(h.USER_PROPERTY):
-            user_properties.append((name[len(h.USER_PROPERTY) :], h.text(name, header)))
-        else:
-            fields.setdefault(name, header)
-    qos = fields.get(h.QOS)
+    fields = dict(reversed(headers or ()))  # the first of a name counts
+    is_plain = _PLAIN_HEADERS.issuperset(fields)
     return PublishRecord(
-        topic=h.text("(key)", key),
-        payload=value or b"",
-        client_id=h.text(h.CLIENT_ID, fields.get(h.CLIENT_ID)),
-        node=h.text(h.NODE, fields.get(h.NODE)),
-        qos=0 if qos is None else h.number(h.QOS, qos, 2),
-        retain=fields.get(h.RETAIN) == b"1",
-        protocol=h.number(h.PROTOCOL, fields.get(h.PROTOCOL, b"5"), 5),
-        properties=_properties(fields, user_properties),
-        routes=decode_routes(fields.get(h.ROUTES)),
+        h.text("(key)", key),
+        value or b"",
+        h.text(h.CLIENT_ID, fields.get(h.CLIENT_ID)),
+        h.text(h.NODE, fields.get(h.NODE)),
+        0 if (qos := fields.get(h.QOS)) is None else h.number(h.QOS, qos, 2),
+        fields.get(h.RETAIN) == b"1",
+        h.number(h.PROTOCOL, fields.get(h.PROTOCOL, b"5"), 5),
+        NO_PROPERTIES if is_plain else _properties(fields, headers or ()),
+        () if is_plain else decode_routes(fields.get(h.ROUTES)),
     )
 
 
@@ -182,7 +179,14 @@ def decode_routes(header: bytes | None) -> tuple[RouteHit, ...]:
         raise RecordError(f"header {h.ROUTES} is not a JSON array of {{filter, kind, node}}") from None
 
 
-def _properties(fields: dict[str, bytes | None], user_properties: list[tuple[str, str]]) -> MessageProperties:
+def _properties(
+    fields: dict[str, bytes | None], headers: Sequence[tuple[str, bytes | None]]
+) -> MessageProperties:
+    user_properties = [
+        (name.removeprefix(h.USER_PROPERTY), h.text(name, value))
+        for name, value in headers
+        if name.startswith(h.USER_PROPERTY)
+    ]
     if not user_properties and not fields.keys() & _PROPERTY_HEADERS:
         return NO_PROPERTIES
 

@@ -75,7 +75,7 @@ def decode_route(headers: Sequence[tuple[str, bytes | None]] | None) -> Route:
         RecordError: They are missing or malformed.
     """
     last = (headers or ())[-3:]
-    if tuple(name for name, _ in last) != ROUTED_HEADERS:
+    if len(last) < 3 or (last[0][0], last[1][0], last[2][0]) != ROUTED_HEADERS:
         raise RecordError(f"a routed record ends with the headers {', '.join(ROUTED_HEADERS)}")
     (_, topic), (_, id), (_, filter) = last
     return Route(*decode_id(id), h.text(TOPIC, topic), h.text(h.FILTER, filter))
