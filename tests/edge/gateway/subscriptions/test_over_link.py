@@ -99,6 +99,19 @@ async def test_a_remote_edge_gets_floors_first_and_once_for_all_filters(client):
     assert edge.local.holders("t")[client].floors == (5, -1, 2)
 
 
+@pytest.mark.parametrize("has_published", [False, True])
+async def test_a_filter_that_the_edge_holds_is_served_at_once_unless_the_client_has_published(
+    client, has_published
+):
+    edge, later = House(is_remote=True), PlayedClient(".*")
+    edge.ask(client, "t")
+    await idle()
+    edge.coordinator.is_behind, later.has_published = True, has_published
+    edge.ask(later, "t")
+    await idle()
+    assert edge.local.holds(later, "t") is not has_published
+
+
 async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
     edge, later = House(is_remote=True), PlayedClient(".*")
     edge.coordinator.is_behind = True
