@@ -363,7 +363,7 @@ class KafkaTopics:
 
         Args:
             filter: Without share prefix.
-            partitions: How many gateways can dispatch it at once. It must not change later: a source partition stays
+            partitions: How many coordinators can dispatch it at once. It must not change: a source partition stays
                 in one of them.
             properties: As for `of_application`.
         """

@@ -1,6 +1,6 @@
 """What `tbmq.msg.persisted` amounts to: which messages are still owed to a client, in what order, which are repeats.
 
-Gateway and sink read the same log with these same rules, so that what the store holds at an offset, folded with the
+Coordinator and sink read the same log with these same rules, so that what the store holds at an offset, folded with the
 rest of the log, is what the whole log gives. Everything here is pure: no clock, no store, no Kafka.
 
 An offset of one client is in one of three states: *pending* (to be sent as PUBLISH), *received* (PUBREC came: only

@@ -72,7 +72,7 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class RouterSeen:
-    """What a gateway knows of the router by its probes' answers."""
+    """What a coordinator knows of the router by its probes' answers."""
 
     generation: int | None = None
     """The newest that has answered."""
@@ -171,7 +171,7 @@ class RouterState:
     shapes: int = 0
     """Distinct shapes of filters in the plan."""
     routed: tuple[int, ...] = ()
-    """For each partition of `tbmq.msg.all`: all before this offset is routed; how far beyond, gateways know."""
+    """For each partition of `tbmq.msg.all`: all before this offset is routed; how far beyond, coordinators know."""
     failing: tuple[FailingCheck, ...] = ()
 
 

@@ -37,7 +37,7 @@ class Coordinator:
         *,
         has_edge: bool = False,
     ) -> None:
-        """Connect the components. `on_fatal` is called if the producer or a background load fails for good.
+        """Connect the components. `on_fatal` is called if the producer or a background load fails permanently.
 
         Raises:
             KafkaAccessError: The login failed, or an ACL is missing.

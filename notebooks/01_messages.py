@@ -56,16 +56,16 @@ decode(*record)
 decode(b"city/oslo/forecast", b"snow", [])
 
 # %% [markdown]
-# ## Fresh routes travel along
+# ## Pending routes travel along
 #
-# The router's table is as old as its generation. A gateway that knows of a newer subscription that matches puts it
+# The router's table is as old as its generation. A coordinator that knows of a newer subscription that matches puts it
 # into the last header, so that the message finds its way from the moment of the SUBACK.
 
 # %%
-fresh = PublishRecord(
+pending = PublishRecord(
     topic="city/oslo/temperature", payload=b"-2", routes=[RouteHit("city/+/temperature", "gw2")]
 )
-encode_headers(fresh)[-1]
+encode_headers(pending)[-1]
 
 # %% [markdown]
 # ## One message has one name

@@ -18,7 +18,7 @@ while the one before it still runs.
 
 Nothing is lost: before S, n has written all; from S on, n+1 writes all. Nothing comes out of order: for one source
 partition and filter, n+1 writes in order from S, and what n writes before S stands in the log already. Nothing comes
-twice: see 4. A fresh route that n does not know is carried in-band as long as n answers probes.
+twice: see 4. A pending route that n does not know is carried in-band as long as n answers probes.
 
 If n+1 fails before step 5, n continues, and a later rollover starts n+2 from a new proof by n.
 

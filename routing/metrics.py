@@ -1,6 +1,6 @@
 """What the router tells operators of itself; it happens a few times a minute, in the driver, and never per message.
 
-How long messages take through the router, and how many wait before it, the gateways know by their probes.
+How long messages take through the router, and how many wait before it, the coordinators know by their probes.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ from kafkaio.offsets import Offsets
 from routing.target_watch import is_target
 
 SEQUENCE = 0
-"""The number of a marker; gateways count their own probes from 1."""
+"""The number of a marker; coordinators count their own probes from 1."""
 _POLL_SECONDS = 0.1
 _PRODUCER = {"enable.idempotence": False, "message.timeout.ms": 10_000}
 _CONSUMER = {

@@ -2,7 +2,7 @@
 
 It observes Kafka only and never calls the JVM, which may be what hangs. The router is *stalled* when Kafka accepts
 markers, they are not answered, and no downlink grows. A router with a backlog does not answer either, but it keeps
-writing, if only the answers to the gateways' older probes.
+writing, if only the answers to the coordinators' older probes.
 """
 
 from __future__ import annotations

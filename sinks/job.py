@@ -35,7 +35,7 @@ URL_VARIABLE = "SLUICEMQ_STORE"
 DEFAULT_INTERVAL_MS = 3_000
 """How long a batch gathers. A message costs the store something only when its acknowledgement comes in another batch,
 and a batch costs Spark half a second of CPU whatever is in it: the longer, the less of both. Nobody waits for the sink;
-the bound is how much of the log a gateway reads at a reconnect."""
+the bound is how much of the log a coordinator reads at a reconnect."""
 
 DEFAULT_TOPICS = KafkaTopics()
 

@@ -1,8 +1,7 @@
-"""Publishes as an administrator: a message that is due at once, for the timekeepers to publish.
+"""Publishes as an administrator: a message that is due at once, for the schedulers to publish.
 
-What subscribers are to get carries the routes that are newer than the router's table, and only gateways know these
-(docs/adr/0002). A timekeeper finds them when it publishes a delayed message (docs/adr/0021), in one transaction with
-what is to be retained: so what is delayed by nothing is delivered exactly as what a client publishes.
+Only coordinators know the pending routes (docs/adr/0002). A scheduler adds them to a delayed message and writes any
+retained record in the same transaction (docs/adr/0021), so the message is delivered like a client's.
 """
 
 from __future__ import annotations

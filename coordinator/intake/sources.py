@@ -29,7 +29,7 @@ _UNKNOWN_BOOT = "fenced"  # the owner then keeps the will, and assumes that a fu
 
 @dataclass
 class Effects:
-    """What one batch of one source leads to."""
+    """The effects of one batch from one source."""
 
     publishes: list[Prepared] = field(default_factory=list)
     records: list[LogRecord] = field(default_factory=list)

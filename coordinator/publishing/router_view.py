@@ -74,7 +74,7 @@ class RouterView:
         self._written[partition] = max(offset, self._written.get(partition, 0))
 
     def sent(self, sequence: int, at: float) -> None:
-        """A probe goes out, with a copy to each source partition."""
+        """Record a probe sent to each source partition."""
         self._sent[sequence] = at
         self._answered[sequence] = {}
         if len(self._sent) > _MAX_OUTSTANDING:

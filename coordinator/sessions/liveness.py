@@ -15,7 +15,7 @@ from coordinator.sessions.ownership import Process
 from kafkaio.groups.members import GroupDescriber
 
 _INTERVAL = 3.0  # seconds; with the query's timeout, less than an outage must last to expire a session
-_SOON = 0.3  # seconds, while somebody waits for the result
+_SOON = 0.3  # seconds, while the result is awaited
 
 
 class Liveness:

@@ -1,6 +1,6 @@
 """Decides which gateways are lost, from the members of the owners' consumer group. Pure.
 
-Each gateway is a member under the client id `<node>:<boot>`. A missing member is evidence only while Kafka is healthy:
+Each coordinator is a member under the client id `<node>:<boot>`. A missing member counts only while Kafka is healthy:
 when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
 """
 
@@ -14,7 +14,7 @@ from kafkaio.groups.members import GroupMembers
 GRACE = 1.0
 """Seconds between Kafka dropping a gateway and its loss."""
 RECOVERY = 20.0
-"""Seconds after the last sign of Kafka trouble in which nobody is lost: three request timeouts and a join."""
+"""Seconds after the last sign of Kafka trouble in which no node is lost: three request timeouts and a join."""
 
 
 class Absences:

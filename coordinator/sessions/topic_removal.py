@@ -60,5 +60,5 @@ class TopicRemoval:
             except KafkaException as error:
                 if error.args[0].code() in _LATER:
                     raise
-                if error.args[0].code() != _GONE:  # Another try would not help; somebody else may remove it.
+                if error.args[0].code() != _GONE:  # A retry would not help; leave it to an operator.
                     log.warning("Cannot delete %s: %s", name, error.args[0].str())

@@ -27,7 +27,7 @@ from kafkaio.groups.worker import GroupWorker
 from stores.errors import StoreUnavailableError
 
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
-_SOON = 0.05  # the same while messages are parked, whose members may come back
+_SOON = 0.05  # the same while messages are parked, whose members may reconnect
 
 _Batch = GroupBatch[DispatchedPartition]
 
@@ -124,7 +124,7 @@ class Dispatcher(Role[DispatchedPartition]):
             self._count(planned, dropped)
             for one, writes in planned:
                 one.dispatch.planned()
-                # What was parked behind older ones, though somebody is there, is given out next.
+                # Messages parked only to keep the order are delivered next.
                 one.due |= {write.message.group for write in writes if isinstance(write, Park)}
             return
 
@@ -142,7 +142,7 @@ class Dispatcher(Role[DispatchedPartition]):
         counters.shared_dropped += dropped + sum(one.dispatch.take_dropped() for one, _ in planned)
 
     def _give_all(self, partition: DispatchedPartition, batch: _Batch) -> None:
-        """Give out what groups have parked whose members have come back, before anything newer is decided."""
+        """Deliver parked messages to reconnected members, before any newer message."""
         backlogs = self._backlogs
         if backlogs is None:
             return
@@ -162,7 +162,7 @@ class Dispatcher(Role[DispatchedPartition]):
             while True:
                 to = receiver(self._view.groups.members(name), self._reachable([name]))
                 if to is None:
-                    return  # gone again; the rest stays
+                    return  # offline again; the rest stays parked
                 try:
                     writes = dispatch.give(name, portion, to, number == len(portions))
                     self._commit_given(partition, writes, batch)

@@ -60,5 +60,5 @@ class ListenerSettings(ListenerSection, TlsSection):
         return self
 
     def is_proxied(self, own: bool | None) -> bool:
-        """Whether a listener's clients come through proxies, by its own setting and that for all."""
+        """Whether a listener's clients connect through proxies, by its own or the global setting."""
         return self.proxied if own is None else own

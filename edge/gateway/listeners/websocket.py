@@ -170,7 +170,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
 
     @property
     def _socket(self) -> asyncio.Transport:
-        assert self._transport is not None  # noqa: S101 - asyncio tells of the connection first
+        assert self._transport is not None  # noqa: S101 - asyncio calls connection_made first
         return self._transport
 
     def _shake_hands(self, events: Sequence[Event]) -> None:

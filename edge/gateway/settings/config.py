@@ -65,7 +65,7 @@ class GatewayConfig(
 
     @property
     def mqtt_limits(self) -> ServerLimits:
-        """What each connection is allowed."""
+        """The limits of each connection."""
         return ServerLimits(
             maximum_packet_size=self.max_packet_size,
             receive_maximum=self.max_in_flight,

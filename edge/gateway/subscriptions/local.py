@@ -23,7 +23,7 @@ _LONGEST_CACHED = 512  # characters of such a topic, which bounds the cache to a
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """What a client asked for with one filter."""
+    """A client's subscription options for one filter."""
 
     qos: int
     """Maximum QoS granted."""
@@ -64,7 +64,7 @@ class LocalSubscriptions(Generic[Subscriber]):
         return sum(map(len, self._by_filter.values()))
 
     def add(self, subscriber: Subscriber, filter: str, subscription: Subscription) -> bool:
-        """Add or replace [MQTT-3.8.4-3]; True when nobody here held the filter before."""
+        """Add or replace [MQTT-3.8.4-3]; True when no local client held the filter before."""
         holders = self._by_filter.get(filter)
         first = holders is None
         if holders is None:
@@ -79,7 +79,7 @@ class LocalSubscriptions(Generic[Subscriber]):
         return filter in self._filters.get(subscriber, ())
 
     def remove(self, subscriber: Subscriber, filter: str) -> bool:
-        """Remove one the subscriber holds; True when nobody here holds the filter any more."""
+        """Remove one the subscriber holds; True when no local client holds the filter any more."""
         filters = self._filters[subscriber]
         filters.remove(filter)
         if not filters:

@@ -149,8 +149,8 @@ class LiveOrder(Generic[Subscriber]):
         """What to do with a copy.
 
         Args:
-            kind: What it is for.
-            subscriber: For whom.
+            kind: The reason for the copy.
+            subscriber: The recipient.
             since: When live delivery began (`now`).
             filter: Of the subscription.
             topic: Of the message.
