@@ -23,7 +23,7 @@ def fold_backlog(key: str, stored: ClientBacklog, later: Iterable[Message | Even
     for one in stored.messages:
         try:
             records.append(persisted_record.decode(one.offset, encode_key(key), one.value, one.headers))
-        except RecordError as error:
+        except (RecordError, ValueError, TypeError, AttributeError) as error:  # also damaged header JSON
             log.warning("Skipping stored message %s: %s", one.offset, error)
     backlog: Backlog[Message] = Backlog(received=stored.received)
     for record in (*records, *later):

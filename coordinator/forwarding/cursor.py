@@ -9,6 +9,7 @@ from contracts import persisted_record, probe_record
 from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
+from contracts.retained_record import is_copy
 from contracts.shared_record import SOURCES
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -23,7 +24,10 @@ def decode_record(record: KafkaMessage) -> Message | Event | None:
     headers = record_headers(record)
     if probe_record.is_answer(headers):
         return None
-    return persisted_record.decode(offset_of(record), record.key(), record.value(), headers)
+    found = persisted_record.decode(offset_of(record), record.key(), record.value(), headers)
+    if isinstance(found, Message) and found.source_offset < 0 and not is_copy(found.source_partition):
+        raise RecordError("its source offset is negative")
+    return found
 
 
 class Cursor:

@@ -8,7 +8,7 @@ from threading import Event as Flag
 
 from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
-from contracts.persisted_record import Event, Message
+from contracts.persisted_record import Event, EventKind, Message
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
@@ -35,12 +35,15 @@ class OffsetRangeReader:
     def read(
         self, partition: int, starts: Mapping[str, Position | None], end: int
     ) -> dict[str, list[Message | Event]]:
-        """Each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`."""
+        """Each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`.
+
+        Acknowledged messages are left out: while the sink is down, the range holds all traffic since it stopped.
+        """
         views: dict[int, Repeats] = {}
         for start in starts.values():
             # A stored position has only its own client's deduplication state, so merge those at the same offset.
             views.setdefault(_begin(start), Repeats()).include(_repeats(start))
-        found: dict[str, list[Message | Event]] = {client_id: [] for client_id in starts}
+        found: dict[str, dict[int, Message | Event]] = {client_id: {} for client_id in starts}
         for message in self._ranges.records(self._topic, partition, min(views, default=end), end):
             record = _decode(message)
             if record is None:
@@ -52,8 +55,8 @@ class OffsetRangeReader:
                 and not (isinstance(record, Message) and _is_repeat(repeats, record))
             }
             if record.client_id in starts and _begin(starts[record.client_id]) in new_from:
-                found[record.client_id].append(record)
-        return found
+                _collect(found[record.client_id], record)
+        return {client_id: list(records.values()) for client_id, records in found.items()}
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""
@@ -65,6 +68,14 @@ class OffsetRangeReader:
         self.thread.shutdown(wait=True, cancel_futures=True)
         self._ranges.close()
         self._offsets.close()
+
+
+def _collect(records: dict[int, Message | Event], record: Message | Event) -> None:
+    records[record.offset] = record
+    if isinstance(record, Event) and record.kind is EventKind.ACKED:
+        for offset in record.offsets:
+            if isinstance(records.get(offset), Message):
+                del records[offset]
 
 
 def _begin(start: Position | None) -> int:

@@ -8,7 +8,7 @@ import pytest
 from contracts.link import messages
 from contracts.link.forwarding import Frame, StreamRequest
 from contracts.link.port import FENCED
-from contracts.persisted_record import EventKind, packet_id
+from contracts.persisted_record import EventKind, Message, packet_id
 from coordinator.forwarding.partition import STREAM_TIMEOUT
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
@@ -240,6 +240,44 @@ async def test_invalid_input_is_skipped(world, edge):
     edge.link.send(StreamRequest(7, 0, 0, []))
     assert world.route(3) == await edge.drain()
     assert edge.counters.poison_records == 1
+
+
+async def test_a_negative_source_offset_is_skipped(world, edge):
+    world.append(b"c", b"", message_headers((0, -1)))
+    await edge.connect()
+    assert world.route(3) == await edge.drain()
+
+
+@pytest.mark.parametrize("damaged", ["[[", "1", '[["name",1]]'])
+async def test_a_damaged_stored_message_is_skipped(world, edge, monkeypatch, damaged):
+    world.route(1)
+    with monkeypatch.context() as patch:
+        patch.setattr("stores.stored_headers.encode", lambda _: damaged)
+        world.sink()
+    expected = world.route(3)
+    await edge.connect()
+    assert await edge.drain() == expected
+
+
+async def test_a_late_pubrec_from_an_earlier_node_gets_one_pubrel_after_a_move(world):
+    edge = Edge(world, max_bytes=1)
+    world.route(2, qos=2)
+    await edge.connect()
+    assert len(await edge.next()) == 1
+    world.event(EventKind.RECEIVED, 1)
+    for expected in ([PubRel(packet_id(1))], []):
+        world.move_partition()
+        assert await edge.next() == expected
+        edge.result = FENCED  # the log keeps the mark
+        edge.acknowledge(expected)
+
+
+async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(world, edge):
+    await edge.connect()
+    assert world.route(30) + world.route(30, qos=2) == await edge.drain()
+    queued = world.route(2)
+    records = world._ranges.read(0, {"c": None}, len(world.log))["c"]
+    assert [one.value for one in records if isinstance(one, Message)] == queued
 
 
 async def test_the_confirmation_separates_the_queue_from_later_subscriptions(world, edge):

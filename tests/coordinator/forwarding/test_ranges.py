@@ -58,7 +58,7 @@ def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int
 
 def test_each_client_gets_its_records_without_repeats(reader: OffsetRangeReader) -> None:
     whole = read(reader, {"a": None, "b": None, "c": None, "nobody": None}, len(RECORDS))
-    assert whole == {"a": [0, 2, 4, 10, 11], "b": [1, 3, 8], "c": [7, 9], "nobody": []}
+    assert whole == {"a": [2, 4, 10, 11], "b": [1, 3, 8], "c": [7, 9], "nobody": []}  # 4 acknowledges 0
 
 
 @pytest.mark.parametrize("end", [6, len(RECORDS)])

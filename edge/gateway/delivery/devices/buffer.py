@@ -25,6 +25,9 @@ class Buffer:
         self.last_offset = -1
         self.backlog: BacklogSummary | None = None
         """As of the first load; later ones may lack this connection's acknowledgements."""
+        self.releases: deque[int] = deque()
+        """The offsets whose PUBREC reached an earlier connection, and whose PUBREL is unsent."""
+        self._received: set[int] = set()
         self.position: int | None = None
         """The forwarder's position in its latest page for this connection."""
         self._limits = max_messages, max_bytes
@@ -45,6 +48,10 @@ class Buffer:
         self.position = position
         if self.backlog is None:
             self.backlog = delivery.backlog
+        if delivery.backlog is not None:  # a reload can reveal a PUBREC that was logged late
+            received = {at for at in delivery.backlog.received if at > self.last_offset}
+            self.releases.extend(sorted(received - self._received))
+            self._received = received
         while self.unsent and self.unsent[0].offset < delivery.cleared:
             self.free(self.unsent.popleft().offset)
         for message, _ in delivery.messages:

@@ -5,7 +5,6 @@ Nothing is queued in the MQTT core: a message stays in the buffer until the wind
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Collection
 from functools import partial
 from itertools import islice
@@ -32,15 +31,13 @@ class Feed:
         self._acknowledgements, self._replenish = acknowledgements, replenish
         self._sent_before = set(sent or ())
         self._maybe_sent = sender.window if sent is None else 0
-        self._releases: deque[int] | None = None
+        self._releases = buffer.releases
 
     def pump(self) -> None:
         """Send as much as the window allows, PUBRELs first."""
         sender, backlog, unsent = self._sender, self._buffer.backlog, self._buffer.unsent
         if backlog is None:
             return
-        if self._releases is None:
-            self._releases = deque(backlog.received)
         while self._releases and sender.can_send(self._releases[0]):
             sender.release(self._releases.popleft())
         while unsent and not self._releases and sender.can_send(unsent[0].offset):
