@@ -27,9 +27,15 @@ class _Entry(NamedTuple):
     rule: str
 
     def reach(self, username: str) -> str:
-        """A filter for all topics that the entry can match for this user, with any client id."""
+        """A filter for all topics that the entry can match for this user, with any client id.
+
+        An extra first level separates `$` topics from others, because `+` in place of `$d-%c` would exclude them.
+        """
         levels = split_rule(self.rule)[1].split("/")
-        return "/".join("+" if CLIENT_ID in level else level.replace(USERNAME, username) for level in levels)
+        namespace = "system/" if levels[0].startswith("$") else "ordinary/"
+        return namespace + "/".join(
+            "+" if CLIENT_ID in level else level.replace(USERNAME, username) for level in levels
+        )
 
 
 @dataclass

@@ -168,3 +168,16 @@ def test_an_empty_acl_file_allows_nothing_and_a_missing_one_keeps_the_rules(repo
     import_mosquitto(repository, f"anna:{HASH}", "")
     import_mosquitto(repository, f"anna:{HASH}")
     assert repository.get("anna").rules.publish == ()
+
+
+@pytest.mark.parametrize(
+    ("acl", "client_id"),
+    [
+        ("pattern $d-%c/#\npattern deny $d-%c/secret\nuser anna\ntopic #", "a"),
+        ("pattern $d-%c/#\npattern deny $d-a/secret", "a"),
+        ("pattern %c/#\npattern deny $d-a/secret", "$d-a"),
+    ],
+)
+def test_a_pattern_deny_holds_for_dollar_topics(repository, acl, client_id):
+    import_mosquitto(repository, f"anna:{HASH}", acl)
+    assert Permissions(repository.get("anna").rules, client_id, "anna").publish("$d-a/secret") is None
