@@ -55,7 +55,7 @@ class Repeats:
             self._highest[source_partition] = source_offset
             self._seen[source_partition] = {(client_id, _kept_apart(filter))}
             return False
-        if source_offset < highest:
+        if source_offset < highest or source_offset < 0:
             return True
         seen, pair = self._seen[source_partition], (client_id, _kept_apart(filter))
         if pair in seen:

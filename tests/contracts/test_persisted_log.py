@@ -261,3 +261,7 @@ def test_an_earlier_version_named_every_filter() -> None:
 def test_a_broken_state_of_repeats_is_refused(text: str) -> None:
     with pytest.raises(RecordError):
         Repeats.from_json(text)
+
+
+def test_a_negative_source_offset_is_dropped():
+    assert Repeats().is_repeat(0, -1, "c", "t")

@@ -205,12 +205,16 @@ def test_kafka_topic_names() -> None:
         ("tbmq.sys.trace", 1),
         ("tbmq.sys.trace.steps", 1),
         ("tbmq.sys.state", 1),
+        ("tbmq.msg.inbox", 5),
+        ("tbmq.sys.edges", 5),
+        ("tbmq.client.attachments", 7),
     ]
     assert [(topic.name, topic.partitions) for topic in topics.of_node("gw-1")] == [
         (topics.downlink_prefix + "gw-1", 1),
         ("tbmq.msg.downlink.shared.gw-1", 1),
         ("tbmq.client.session.event.response.gw-1", 1),
         ("tbmq.client.disconnect.gw-1", 1),
+        ("tbmq.msg.downlink.persisted.gw-1", 1),
     ]
     assert topics.downlink("gw-1") == "tbmq.msg.downlink.basic.gw-1"
     assert KafkaTopics("mine").publishes == "mine.msg.all"
@@ -221,7 +225,7 @@ def test_kafka_topic_settings() -> None:
     compacted = {name for name, config in topics.items() if config.get("cleanup.policy") == "compact"}
     assert compacted == {
         "client.subscriptions", "client.session", "sys.app.removed", "msg.shared.state", "msg.delayed",
-        "msg.retained", "sys.state",
+        "msg.retained", "sys.state", "sys.edges",
     }  # fmt: skip
     assert topics["msg.persisted"] == {"max.message.bytes": "3145728", "retention.ms": "604800000"}
     assert topics["client.session.event.request"]["retention.ms"] == "86400000"
@@ -231,7 +235,7 @@ def test_kafka_topic_settings() -> None:
 
 def test_the_longest_names_are_names() -> None:
     topics = KafkaTopics("p" * 100)
-    longest = [*topics.shared(), *topics.of_node("n" * 100), topics.of_application("a" * 100)]
+    longest = [*topics.shared(), *topics.of_edge("n" * 100), topics.of_application("a" * 100)]
     assert all(len(topic.name) <= 249 for topic in longest)
 
 
