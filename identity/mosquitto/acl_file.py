@@ -32,7 +32,8 @@ class _Entry(NamedTuple):
         An extra first level separates `$` topics from others, because `+` in place of `$d-%c` would exclude them.
         """
         levels = split_rule(self.rule)[1].split("/")
-        namespace = "system/" if levels[0].startswith("$") else "ordinary/"
+        is_system = levels[0].startswith("$") and not PLACEHOLDER.match(levels[0])
+        namespace = "system/" if is_system else "ordinary/"
         return namespace + "/".join(
             "+" if CLIENT_ID in level else level.replace(USERNAME, username) for level in levels
         )
