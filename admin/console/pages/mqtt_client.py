@@ -9,6 +9,7 @@ from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.static_files import STATIC
 from admin.console.view import View
+from contracts.state_record import EDGE
 
 
 class _MqttClient(
@@ -29,14 +30,14 @@ async def mqtt_client(view: View) -> None:
 
 
 async def _gateways(view: View) -> list[dict[str, str]]:
-    """Where nodes listen for WebSockets; none where that is not known."""
+    """The WebSocket listeners. Remote edges come last, because the browser may not reach them."""
     try:
         nodes = await view.calls.get("/nodes")
     except ProblemAnswer:
         return []
     return [
         {"node": node["node"], "scheme": scheme, "address": node["listeners"][kind]}
-        for node in nodes
+        for node in sorted(nodes, key=lambda node: node["role"] == EDGE)
         if node["state"] == "living"
         for kind, scheme in (("ws", "ws"), ("wss", "wss"))
         if node["listeners"].get(kind)
