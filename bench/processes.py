@@ -73,8 +73,11 @@ def tree(pid: int) -> list[int]:
 
 def name_of(pid: int) -> str:
     """What a process is, and its id: `gateway 4711`."""
-    process = psutil.Process(pid)
-    words = process.cmdline()
+    try:
+        process = psutil.Process(pid)
+        words = process.cmdline()
+    except psutil.NoSuchProcess:  # Spark starts short-lived commands
+        return f"ended {pid}"
     for mark, name in _MARKS.items():
         if any(mark in word for word in words):
             jvm = " JVM" if any("SparkSubmit" in word for word in words) else ""
