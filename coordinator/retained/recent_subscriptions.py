@@ -8,14 +8,14 @@ identifies such subscriptions.
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import count
 from typing import NamedTuple
 
 from contracts.link.retained import RetainedFilter, filter_weight
-from contracts.topics import matches
+from contracts.topics import Shape, candidate_keys, shape_of
 
 _REMEMBERED = (
     20_000  # more than can be made between a publish's barrier and its append, unless its node stalls
@@ -36,10 +36,12 @@ class _Entry(NamedTuple):
 
 
 class RecentSubscriptions:
-    """The latest new subscriptions that have read, by their position in the subscription log."""
+    """The latest new subscriptions that have read, by filter and position in the subscription log."""
 
     def __init__(self) -> None:
-        self._by_partition: dict[int, list[_Entry]] = {}  # sorted
+        self._entries: dict[tuple[int, str], list[_Entry]] = {}  # by partition and filter; sorted
+        self._highest: dict[int, int] = {}  # offset by partition
+        self._shapes: Counter[Shape] = Counter()
         self._by_age: deque[_Entry] = deque()
         self._serials = count()
         self._weight = 0
@@ -51,7 +53,9 @@ class RecentSubscriptions:
             if wanted.created_at is not None:
                 partition, offset = wanted.created_at
                 entry = _Entry(offset, next(self._serials), partition, wanted.filter, watch)
-                insort(self._by_partition.setdefault(partition, []), entry)
+                insort(self._entries.setdefault((partition, entry.filter), []), entry)
+                self._highest[partition] = max(offset, self._highest.get(partition, offset))
+                self._count_shape(entry.filter, 1)
                 self._by_age.append(entry)
                 self._weight += filter_weight(entry.filter)
         while self._weight > _REMEMBERED:
@@ -59,18 +63,33 @@ class RecentSubscriptions:
 
     def check(self, topic: str, subscriptions_read: Sequence[int]) -> None:
         """Handle a new retained message. A partition that its record does not list counts as unread."""
-        for partition, entries in self._by_partition.items():
+        for partition, highest in self._highest.items():
             end = subscriptions_read[partition] if partition < len(subscriptions_read) else 0
-            if entries[-1].offset < end:
+            if highest < end:
                 continue
-            for entry in entries[bisect_left(entries, (end,)) :]:
-                if (notify := entry.watch.notify) is not None and matches(entry.filter, topic):
+            unread: list[_Entry] = []
+            for filter in candidate_keys(topic, self._shapes):
+                if entries := self._entries.get((partition, filter)):
+                    first = bisect_left(entries, (end,))
+                    unread += entries[first:]
+                    del entries[first:]
+            for entry in sorted(unread):
+                if (notify := entry.watch.notify) is not None:
                     entry.watch.notify = None
                     notify()
 
     def _remove(self, entry: _Entry) -> None:
         self._weight -= filter_weight(entry.filter)
-        entries = self._by_partition[entry.partition]
-        del entries[bisect_left(entries, entry)]
+        self._count_shape(entry.filter, -1)
+        entries = self._entries.get((entry.partition, entry.filter), [])
+        index = bisect_left(entries, entry)
+        if index < len(entries) and entries[index] is entry:  # unless `check` has reported it
+            del entries[index]
         if not entries:
-            del self._by_partition[entry.partition]
+            self._entries.pop((entry.partition, entry.filter), None)
+
+    def _count_shape(self, filter: str, change: int) -> None:
+        if (shape := shape_of(filter)) is not None:
+            self._shapes[shape] += change
+            if not self._shapes[shape]:
+                del self._shapes[shape]
