@@ -201,6 +201,9 @@ def read_properties(cursor: Cursor, place: int) -> Properties:
     while inner.at < inner.end:
         _read_property(inner, place, values)
     cursor.at = inner.end
+    for name, value in values.items():
+        if type(value) is list:
+            values[name] = tuple(value)
     properties = Properties.__new__(Properties)
     properties.__dict__.update(values)
     return properties
@@ -215,7 +218,7 @@ def _read_property(cursor: Cursor, place: int, values: dict[str, Any]) -> None:
     if row.is_valid is not None and not row.is_valid(value):
         raise RemoteProtocolError(row.fault, f"property {row.name} has a value that is not allowed")
     if row.repeatable:
-        values[row.name] = (*values.get(row.name, ()), value)
+        values.setdefault(row.name, []).append(value)
     elif row.name in values:
         raise violation(f"property {row.name} stands twice in one packet")
     else:
