@@ -8,6 +8,7 @@ import time
 
 from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, Join, LeaseRenewed, Leave
 from edge.gateway.link.remote import RemoteLink
+from edge.gateway.link.replies import ask
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)
@@ -38,9 +39,7 @@ class Lease:
                 log.warning(
                     "Waiting for a coordinator; run `sluicemq coordinator` or `sluicemq gateway` near Kafka"
                 )
-        answers: asyncio.Queue[ClusterInfo] = asyncio.Queue()
-        self._link.ask(DescribeCluster(), answers.put_nowait)
-        return await answers.get()
+        return await ask(self._link, DescribeCluster())
 
     def release(self) -> None:
         """Leave the cluster. It must be the incarnation's last write."""

@@ -15,8 +15,8 @@ from contracts.link.subscriptions import CheckSubscriptions, SubscriptionsContra
 from contracts.subscription_record import decode_key, encode_key
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
+from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.gateway.subscriptions.replies import ask
 
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 

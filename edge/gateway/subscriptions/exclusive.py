@@ -19,8 +19,8 @@ from contracts.shared_record import is_group
 from contracts.subscription_record import CLAIMED, HELD
 from contracts.topics import is_exclusive, parse_exclusive
 from edge.gateway.connections.connection import Connection
+from edge.gateway.link.replies import ask, reply
 from edge.gateway.subscriptions.registry import Registry
-from edge.gateway.subscriptions.replies import ask, reply
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode

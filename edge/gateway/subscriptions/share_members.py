@@ -8,7 +8,7 @@ from contracts.link.application_shares import JoinShare, LeaveShare, PrepareShar
 from contracts.link.messages import CoordinatorChanged
 from contracts.link.port import Link
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.replies import ask
+from edge.gateway.link.replies import ask
 from edge.mqtt.reason_codes import ReasonCode
 
 _REASONS = {

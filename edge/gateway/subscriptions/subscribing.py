@@ -15,6 +15,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
+from edge.gateway.link.replies import ask
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.contradictions import Contradictions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -23,7 +24,6 @@ from edge.gateway.subscriptions.floors import Floors
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
 from edge.gateway.subscriptions.registry import Registry, is_application_share
-from edge.gateway.subscriptions.replies import ask
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices

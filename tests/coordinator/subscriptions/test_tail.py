@@ -17,7 +17,7 @@ from contracts.subscription_record import DEVICE_KIND, NODE_KIND, SubscriptionRe
 from coordinator.logs import Logs
 from coordinator.services import Services
 from coordinator.subscriptions.service import SubscriptionService
-from edge.gateway.subscriptions.replies import ask
+from edge.gateway.link.replies import ask
 from kafkaio.appender import Appender
 from telemetry.counters import Counters
 from tests.links import FakeLink
