@@ -36,7 +36,7 @@ class CredentialsImport:
         self._passwords: dict[str, str] = {}
         self._rule_count = 0
 
-    def add(self, line: int, credentials: Credentials, password: str = "") -> None:
+    def add(self, line: int, credentials: Credentials, password: str | None = None) -> None:
         """Validate one entry; `password` is its new password, if any.
 
         Raises:

@@ -67,7 +67,7 @@ class Repairs:
 
     def _schedule(self, wait: float, write: Callable[[RetainedRecord], None], record: RetainedRecord) -> None:
         self.cancel(record.topic)
-        wait += random.uniform(*_DELAY)  # noqa: S311 - jitter
+        wait += random.uniform(*_DELAY)  # noqa: S311 - jitter  # nosec B311
         self._scheduled[record.topic] = self._loop.call_later(wait, write, record)
 
     def _append(self, record: RetainedRecord) -> None:

@@ -72,5 +72,5 @@ def test_creation_is_retried_with_the_replication_of_the_publishes(brokers, monk
     monkeypatch.setattr(AdminClient, "describe_configs", Mock(return_value={}))
     create_topics(brokers.bootstrap, KafkaTopics().of_node("gw3"))
     assert [[new.replication_factor for new in call.args[0]] for call in create.call_args_list] == [
-        [3] * 4
+        [3] * 5
     ] * 2

@@ -148,7 +148,7 @@ def test_a_command_is_answered_and_its_effect_awaited(house: House) -> None:
 
 def test_nobody_answers(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(commands, "PATIENCE", 1.0)
-    with pytest.raises(NobodyAnswersError, match="may still be done"):
+    with pytest.raises(NobodyAnswersError, match="may still take effect"):
         house.cluster.commands.give("id", DISCONNECT)
 
 
