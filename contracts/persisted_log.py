@@ -63,6 +63,10 @@ class Repeats:
         seen.add(pair)
         return False
 
+    def has_highest(self, source_partition: int, client_id: str) -> bool:
+        """Whether the message at the highest offset has come for a client, other than by a share group."""
+        return (client_id, _ALL_ITS_OWN) in self._seen[source_partition]
+
     def include(self, other: Repeats) -> None:
         """Know also what another one has seen; where their marks differ, the higher tells more."""
         for source, highest in other._highest.items():

@@ -30,14 +30,25 @@ class GetPersistedPartitions(Query[PersistedPartitions], frozen=True):
     """Asked before an edge attaches its first client."""
 
 
+class Resume(msgspec.Struct, frozen=True, array_like=True):
+    """Where a connection continues on a new stream."""
+
+    next_offset: _Count
+    """The edge has all of the client's messages before this offset."""
+    backlog_end: _Count
+    """`BacklogSummary.end`. Messages before it come from the store, later ones from the log."""
+    marks: dict[int, int]
+    """`BacklogSummary.marks`, advanced by the messages that the edge has."""
+
+
 class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """Load a client's backlog and follow its records. Messages are sent only against `Credit`."""
 
     client_id: ClientId
     attachment: int
     """Distinguishes the client's successive connections to this edge."""
-    after: int
-    """The last offset that this connection already has, or -1."""
+    resume: Resume | None
+    """None until the connection has a `BacklogSummary`."""
     max_messages: _Count
     max_bytes: _Count
     """How much the forwarder may queue. It leaves the rest in the log."""
@@ -78,6 +89,10 @@ class BacklogSummary(msgspec.Struct, frozen=True, array_like=True):
     """Of the last queued message, or -1."""
     received: list[int]
     """The offsets that await PUBREL, ascending."""
+    end: int
+    """The backlog covers the log before this offset."""
+    marks: dict[int, int]
+    """The client's deduplication state there (`contracts.client_marks`)."""
 
 
 class Delivery(msgspec.Struct, frozen=True, array_like=True):
@@ -89,6 +104,8 @@ class Delivery(msgspec.Struct, frozen=True, array_like=True):
     backlog: BacklogSummary | None = None
     cleared: int = 0
     """Messages below this offset belong to a session that has ended."""
+    behind: int | None = None
+    """The offset from which messages are outstanding. None if there are none, so that `Page.complete` applies."""
 
 
 class Page(msgspec.Struct, frozen=True, array_like=True):
@@ -99,6 +116,8 @@ class Page(msgspec.Struct, frozen=True, array_like=True):
     sources: dict[int, int]
     """The highest source offset before that position, by partition of `tbmq.msg.all`."""
     deliveries: list[Delivery]
+    complete: int
+    """Every attachment whose latest delivery is not `behind` has all its messages before this offset."""
 
 
 class Frame(Event, frozen=True):

@@ -3,86 +3,104 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Iterable
 
+from contracts.client_marks import advance_marks
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
 from contracts.persisted_log import Backlog
 from contracts.persisted_record import Event, EventKind, Message
 
 _ENCODING_BYTES = 200  # per message: field and header names
+_MARK_BYTES = 10
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
 
 
 class Attachment:
-    """A bounded queue. After an overflow it ignores the log until it has drained, and is then loaded again (I10)."""
+    """A bounded queue. After an overflow it ignores live messages until it has drained, and then catches up (I10)."""
 
     def __init__(self, attach: Attach) -> None:
+        resume = attach.resume
         self.client_id = attach.client_id
         self.is_closed = False
-        self._id = attach.attachment
-        self._max_messages = min(attach.max_messages, _MAX_MESSAGES)
+        self.is_reading = resume is None or resume.next_offset < resume.backlog_end
+        """Whether it waits for a read; initially, for that of its backlog."""
+        self.next_offset = resume.next_offset if resume else 0
+        """Where the next read of the log starts. Earlier messages are ignored."""
+        self.max_messages = min(attach.max_messages, _MAX_MESSAGES)
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
+        self._id = attach.attachment
+        self._backlog_end = resume.backlog_end if resume else None
+        self._marks = dict(resume.marks) if resume else {}
         self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
-        self._bytes = self._message_credit = self._byte_credit = self._cleared = 0
-        self._next_offset = attach.after + 1
+        self._held: list[tuple[Message | Event, int | None]] | None = None
+        self._bytes = self._held_bytes = self._message_credit = self._byte_credit = self._cleared = 0
         self._summary: BacklogSummary | None = None
-        self._is_loading = True
         self._is_following = False
 
     @property
     def can_send(self) -> bool:
         """Whether `delivery` would contain a message."""
-        return (
-            bool(self._queue) and self._message_credit > 0 and self._byte_credit > 0 and not self._is_loading
-        )
+        return bool(self._queue) and self._message_credit > 0 and self._byte_credit > 0
 
-    def claim_reload(self) -> bool:
-        """True once when the queue has drained after an overflow; the caller must then load it."""
-        if self._is_following or self._is_loading or self._queue:
+    def claim_catch_up(self) -> bool:
+        """True once when it is behind, empty and has credit; the caller must then `replay` the log."""
+        if self._is_following or self.is_reading or self._queue:
             return False
-        self._is_loading = True
-        return True
+        self.is_reading = self._message_credit > 0 and self._byte_credit > 0
+        return self.is_reading
 
-    def follow(self) -> None:
-        """Queue live messages from now on. The caller loads everything before them."""
-        self._queue.clear()
-        self._bytes, self._is_following = 0, True
+    def hold(self) -> None:
+        """Set live records aside from now on, while the caller reads everything before them."""
+        self._held, self._held_bytes = [], 0
 
-    def loaded(self, backlog: Backlog[Message], end: int) -> None:
-        """Put the backlog as of offset `end` in front. The store may be ahead of the live messages."""
+    def loaded(self, backlog: Backlog[Message], end: int, marks: dict[int, int]) -> None:
+        """Take the backlog and the deduplication state as of offset `end`, which may be ahead of the live records."""
+        if self._backlog_end is None:
+            self._marks = dict(marks)
+        else:  # the store may have dropped later messages
+            end, self._held = self._backlog_end, None
+        wanted = range(self.next_offset, end)
         backlog.cleared(self._cleared)
-        live, start = self._queue, self._next_offset
-        self._queue = OrderedDict((at, (one, None)) for at, one in backlog.pending.items() if at >= start)
-        self._queue.update(entry for entry in live.items() if entry[0] >= end)
+        self._queue = OrderedDict((at, (one, None)) for at, one in backlog.pending.items() if at in wanted)
         self._bytes = sum(len(message.value) for message, _ in self._queue.values())
-        self._next_offset = max(start, end)
-        self._summary = BacklogSummary(max(backlog.pending, default=-1), sorted(backlog.received_offsets))
-        self._is_loading = False
+        received = sorted(at for at in backlog.received_offsets if at in wanted)
+        self._summary = BacklogSummary(max(self._queue, default=-1), received, end, marks)
+        self.replay((), end, is_last=True)
+        self.is_reading = False
 
-    def add(self, message: Message, at_ms: int) -> None:
-        """Take a live message."""
-        if not self._is_following or message.offset < self._next_offset:
+    def replay(self, records: Iterable[Message | Event], end: int, *, is_last: bool) -> None:
+        """Take the client's records from `next_offset` to `end`; `is_last` if the held ones follow without a gap."""
+        held, self._held = self._held, None
+        self._is_following, self.is_reading = True, False
+        for record in records:
+            self.take(record, None)
+        if not self._is_following:  # it overflowed
             return
-        size = self._bytes + len(message.value)
-        if self._queue and (len(self._queue) >= self._max_messages or size > self._max_bytes):
-            self._is_following = False
+        self.next_offset = max(self.next_offset, end)
+        if is_last and held is not None:
+            for entry in held:
+                self.take(*entry)
         else:
-            self._queue[message.offset] = message, at_ms
-            self._bytes = size
+            self._is_following, self.is_reading = False, True
 
-    def apply(self, event: Event) -> bool:
-        """Take a live event; returns whether it changed anything.
-
-        A late `received` from an earlier connection is ignored: the client got no PUBREL there, so it expects the
-        PUBLISH again.
-        """
-        if event.kind is EventKind.CLEARED:
-            self._cleared = event.offset
-            self._discard({offset for offset in self._queue if offset < event.offset})
-            return True
-        if event.kind is EventKind.ACKED and (acked := set(filter(self._queue.__contains__, event.offsets))):
-            self._discard(acked)
-            return True
-        return False
+    def take(self, record: Message | Event, at_ms: int | None) -> bool:
+        """Take the client's next record; returns whether a delivery is due."""
+        if self._held is not None:
+            self._held.append((record, at_ms))
+            self._held_bytes += len(record.value if isinstance(record, Message) else record.offsets)
+            if len(self._held) > self.max_messages or self._held_bytes > self._max_bytes:
+                self._held = None
+        if isinstance(record, Event):
+            return self._apply(record)
+        if self._is_following and record.offset >= self.next_offset:
+            size = self._bytes + len(record.value)
+            if self._queue and (len(self._queue) >= self.max_messages or size > self._max_bytes):
+                self._is_following, self.next_offset = False, record.offset
+            elif advance_marks(self._marks, record) and record.offset >= self._cleared:
+                self._queue[record.offset] = record, at_ms
+                self._bytes = size
+        # Even without credit: the page's source offsets keep a later subscription from getting this message.
+        return True
 
     def grant(self, credit: Credit) -> None:
         """Allow more messages to be sent."""
@@ -100,10 +118,23 @@ class Attachment:
             self._byte_credit -= size
             self._message_credit -= 1
             room -= size + _ENCODING_BYTES + sum([len(value or b"") for _, value in entry[0].headers])
-        if messages:
-            self._next_offset = max(self._next_offset, messages[-1][0].offset + 1)
         summary, self._summary = self._summary, None
-        return Delivery(self._id, messages, summary, self._cleared), room
+        if summary is not None:
+            room -= _MARK_BYTES * len(summary.marks)
+        behind = next(iter(self._queue), None if self._is_following else self.next_offset)
+        return Delivery(self._id, messages, summary, self._cleared, behind), room
+
+    def _apply(self, event: Event) -> bool:
+        # A late `received` of an earlier connection is ignored: the client got no PUBREL there, so it expects the
+        # PUBLISH again.
+        if event.kind is EventKind.CLEARED:
+            self._cleared = max(self._cleared, event.offset)
+            self._discard({offset for offset in self._queue if offset < event.offset})
+            return True
+        if event.kind is EventKind.ACKED and (acked := set(filter(self._queue.__contains__, event.offsets))):
+            self._discard(acked)
+            return True
+        return False
 
     def _discard(self, offsets: set[int]) -> None:
         self._bytes -= sum(len(self._queue.pop(offset)[0].value) for offset in offsets)

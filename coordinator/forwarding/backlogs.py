@@ -52,7 +52,7 @@ class Backlogs:
         with self._lock:
             end = self._ranges.end(partition)
             stored = self._store.backlog(partition, key)
-            later = self._ranges.read(partition, {key: stored.position}, end)[key]
+            later = self._ranges.read(partition, {key: stored.position}, end)[key].records
         return list(fold_backlog(key, stored, later).pending.values())
 
     def cancel(self) -> None:

@@ -31,7 +31,7 @@ def decode_record(record: KafkaMessage) -> Message | Event | None:
 
 
 class Cursor:
-    """Starts at the store's position, so that it finds the same duplicates as the sink."""
+    """Finds the same duplicates as the sink if it starts at the store's position, and otherwise some of them."""
 
     def __init__(self, partition: int, stored: Position | None, counters: Counters) -> None:
         self.partition = partition

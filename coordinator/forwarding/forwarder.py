@@ -29,9 +29,9 @@ _SETTINGS = {"fetch.wait.max.ms": 300}  # a new partition waits for the fetch in
 class Tenure:
     """One period of owning a partition."""
 
-    stored: Position | None
+    start: Position | None
     end: int
-    """The store's position and the log's end at the takeover."""
+    """Where the cursor starts, and the log's end at the takeover."""
     next_offset: int
     """In `tbmq.client.attachments`."""
 
@@ -92,7 +92,7 @@ class Forwarder:
                 owned.partition.tick(now)
 
     def _take_over(self, number: int, tenure: Tenure) -> None:
-        cursor = Cursor(number, tenure.stored, self._counters)
+        cursor = Cursor(number, tenure.start, self._counters)
         partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end)
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)

@@ -6,12 +6,13 @@ import asyncio
 import logging
 import threading
 from collections.abc import Collection, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 
 from contracts.attachment_record import AttachmentRecord, StreamUpdate
 from contracts.consumer_groups import forwarders_group
 from contracts.errors import RecordError
 from contracts.link import messages
-from contracts.persisted_log import Position
+from contracts.persisted_log import Position, Repeats
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.forwarder import Forwarder, Tenure
 from kafkaio import Message
@@ -25,6 +26,7 @@ from stores.port import Store
 log = logging.getLogger(__name__)
 
 _IDLE = 0.1  # seconds that a stop may wait
+_STORE_TIMEOUT = 2.0  # seconds that connected clients wait for a silent store when their partition moves
 
 
 def check_position(topic: str, partition: int, stored: Position | None, end: int) -> None:
@@ -53,14 +55,13 @@ class ForwarderRole(Role[Tenure]):
             session_timeout_ms=context.session_timeout_ms,
             transactional_id=None,
             commits_offsets=False,
-            retriable=(StoreUnavailableError,),
         )
         self.worker = GroupWorker(spec, self)
 
     def load(self, takeover: Takeover) -> Tenure:
         """Skip earlier requests: the next heartbeats make every edge attach again."""
         number, topic = takeover.partition, self._topics.persisted
-        stored = self._store.partition_position(number)
+        stored = self._start(takeover)
         end = takeover.offsets.end(topic, number)
         check_position(topic, number, stored, end)
         return Tenure(stored, end, takeover.offsets.end(self._topics.attachments, number))
@@ -85,6 +86,19 @@ class ForwarderRole(Role[Tenure]):
         """Stop forwarding while outside the group."""
         if is_lost:
             self._loop.call_soon_threadsafe(self._forwarder.apply, {}, {})
+
+    def _start(self, takeover: Takeover) -> Position | None:
+        """The store's position, or else the log's end: connected clients bring their own deduplication state."""
+        number, thread = takeover.partition, ThreadPoolExecutor(1, "store-position")
+        try:
+            return thread.submit(self._store.partition_position, number).result(_STORE_TIMEOUT)
+        except (StoreUnavailableError, TimeoutError) as error:
+            log.warning(
+                "Taking over persisted partition %d without the store: %s", number, str(error) or "timed out"
+            )
+            return Position(takeover.offsets.end(self._topics.persisted, number), Repeats().to_json())
+        finally:
+            thread.shutdown(wait=False)
 
     def _decode(self, records: Sequence[Message]) -> Iterator[StreamUpdate]:
         for record in records:

@@ -48,7 +48,7 @@ class BacklogLoader:
         await self._cursor.reach(await loop.run_in_executor(thread, self._ranges.end, partition))
         end = self._cursor.position
         for attachment in attachments:
-            attachment.follow()
+            attachment.hold()
         clients = {one.client_id for one in attachments if not one.is_closed}
         reads = (asyncio.to_thread(self._store.backlog, partition, client_id) for client_id in clients)
         stored = dict(zip(clients, await asyncio.gather(*reads), strict=True))
@@ -56,14 +56,16 @@ class BacklogLoader:
         for attachment in attachments:
             if not attachment.is_closed:
                 position = stored[attachment.client_id].position
-                attachment.loaded(
-                    backlogs[attachment.client_id], max(end, position.next_offset if position else 0)
-                )
+                backlog, marks = backlogs[attachment.client_id]
+                attachment.loaded(backlog, max(end, position.next_offset if position else 0), marks)
                 self._loaded(attachment)
 
-    def _complete(self, stored: Mapping[str, ClientBacklog], end: int) -> dict[str, Backlog[Message]]:
+    def _complete(
+        self, stored: Mapping[str, ClientBacklog], end: int
+    ) -> dict[str, tuple[Backlog[Message], dict[int, int]]]:
         starts = {client_id: backlog.position for client_id, backlog in stored.items()}
         later = self._ranges.read(self._cursor.partition, starts, end)
         return {
-            client_id: fold_backlog(client_id, stored[client_id], later[client_id]) for client_id in stored
+            client_id: (fold_backlog(client_id, stored[client_id], records), marks)
+            for client_id, (records, marks) in later.items()
         }

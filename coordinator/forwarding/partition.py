@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from functools import partial
 
 from contracts.attachment_record import StreamUpdate
-from contracts.link.forwarding import Attach, Command, Credit, Page
-from contracts.persisted_record import Message
+from contracts.link.forwarding import Attach, Command, Credit
 from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.catch_up import CatchUp
 from coordinator.forwarding.cursor import Cursor
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
@@ -38,6 +38,7 @@ class ForwardedPartition:
         self.cursor = cursor
         self._outlets, self._takeover_end = outlets, end
         self._loader = BacklogLoader(cursor, store, ranges, self._loaded)
+        self._catch_up = CatchUp(cursor, ranges, self._loaded)
         self._loop = asyncio.get_running_loop()
         self._streams: dict[tuple[str, str], Stream] = {}
         # A client can have several: a late request of a superseded edge must not displace the current one.
@@ -49,6 +50,7 @@ class ForwardedPartition:
     def close(self) -> None:
         """End all streams. Their next heartbeats reach the next forwarder."""
         self._loader.stop()
+        self._catch_up.stop()
         for stream in list(self._streams.values()):
             self._close_stream(stream)
 
@@ -59,12 +61,8 @@ class ForwardedPartition:
             if found is None or (attached := self._clients.get(found.client_id)) is None:
                 continue
             for attachment, stream in attached.items():
-                if isinstance(found, Message):
-                    attachment.add(found, record.timestamp()[1])
-                elif not attachment.apply(found):
-                    continue
-                # Even without credit: the page's source offsets keep a later subscription from getting this message.
-                self._mark_due(stream, attachment)
+                if attachment.take(found, record.timestamp()[1]):
+                    self._mark_due(stream, attachment)
         self.cursor.advance(position)
         self._flush_soon()
 
@@ -93,7 +91,7 @@ class ForwardedPartition:
         for stream in list(self._streams.values()):
             if now - stream.heard_at > STREAM_TIMEOUT:
                 self._close_stream(stream)
-            elif now >= stream.probe_at and stream.attachments:
+            elif stream.needs_probe(self.cursor.position, now):
                 self._due.add(stream)
         self._flush_soon()
 
@@ -103,6 +101,8 @@ class ForwardedPartition:
             attachment.grant(command)
             if attachment.can_send:
                 self._mark_due(stream, attachment)
+            elif attachment.claim_catch_up():
+                self._catch_up.add(attachment)
         elif attachment is not None:
             self._detach(stream, attachment)
         if isinstance(command, Attach):
@@ -115,7 +115,8 @@ class ForwardedPartition:
         stream.attachments[attachment.client_id] = attachment
         self._clients.setdefault(attachment.client_id, {})[attachment] = stream
         self._mark_due(stream, attachment)
-        self._loader.load(attachment)
+        if attachment.is_reading:
+            self._loader.load(attachment)
 
     def _detach(self, stream: Stream, attachment: Attachment) -> None:
         client_id, attachment.is_closed = attachment.client_id, True
@@ -136,7 +137,7 @@ class ForwardedPartition:
         self._flush_soon()
 
     def _mark_due(self, stream: Stream, attachment: Attachment) -> None:
-        stream.due[attachment] = None
+        stream.due.setdefault(attachment, self.cursor.position)
         self._due.add(stream)
 
     def _flush_soon(self) -> None:
@@ -148,7 +149,7 @@ class ForwardedPartition:
         remote = sum(self._outlets.local(stream.node) is None for stream in self._due)
         self._timer, self._paused_until = None, now + min(remote * _PAUSE_PER_PAGE, _MAX_PAUSE)
         for stream in [stream for stream in self._due if self._outlets.has_room(stream.node)]:
-            page = Page(self.cursor.position, sources, stream.deliveries(self._loader.load, now))
+            page = stream.page(self.cursor.position, sources, self._catch_up.add, now)
             self._outlets.send(stream, page, partial(self._close_stream, stream))
             if stream.due:
                 self._paused_until = now  # the page was full

@@ -1,19 +1,32 @@
-"""Blocking reads of `tbmq.msg.persisted` between the store's position and a later offset."""
+"""Blocking reads of `tbmq.msg.persisted` behind a forwarder's cursor."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
+from typing import NamedTuple
 
+from contracts.client_marks import client_marks
 from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
-from contracts.persisted_record import Event, EventKind, Message
+from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.cursor import decode_record
 from kafkaio import Kafka
 from kafkaio import Message as KafkaMessage
+from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+
+_SCAN_BYTES = 16 << 20  # bounds the memory and the duration of one scan
+
+
+class Tail(NamedTuple):
+    """One client's part of the log after the store's position."""
+
+    records: list[Message | Event]
+    marks: dict[int, int]
+    """Its deduplication state after them (`contracts.client_marks`)."""
 
 
 class OffsetRangeReader:
@@ -32,9 +45,7 @@ class OffsetRangeReader:
         """A partition's high watermark; raises `KafkaException`."""
         return self._offsets.end(self._topic, partition)
 
-    def read(
-        self, partition: int, starts: Mapping[str, Position | None], end: int
-    ) -> dict[str, list[Message | Event]]:
+    def read(self, partition: int, starts: Mapping[str, Position | None], end: int) -> dict[str, Tail]:
         """Each client's records from its stored position up to `end`, deduplicated; raises `KafkaException`.
 
         Acknowledged messages are left out: while the sink is down, the range holds all traffic since it stopped.
@@ -56,7 +67,27 @@ class OffsetRangeReader:
             }
             if record.client_id in starts and _begin(starts[record.client_id]) in new_from:
                 _collect(found[record.client_id], record)
-        return {client_id: list(records.values()) for client_id, records in found.items()}
+        return {
+            client_id: Tail(list(found[client_id].values()), client_marks(views[_begin(start)], client_id))
+            for client_id, start in starts.items()
+        }
+
+    def scan(
+        self, partition: int, clients: Iterable[str], offsets: range, limit: int
+    ) -> tuple[dict[str, list[Message | Event]], int]:
+        """Up to `limit` of these clients' records, with duplicates, and the offset reached; raises `KafkaException`."""
+        keys, room = set(map(encode_key, clients)), _SCAN_BYTES
+        found: dict[str, list[Message | Event]] = {}
+        for message in self._ranges.records(self._topic, partition, offsets.start, offsets.stop):
+            room -= len(message.value() or b"")
+            if message.key() in keys and (record := _decode(message)) is not None:
+                found.setdefault(record.client_id, []).append(record)
+                limit -= 1
+                if isinstance(record, Message):
+                    room -= sum(len(value or b"") for _, value in record.headers)
+            if room <= 0 or limit <= 0:
+                return found, offset_of(message) + 1
+        return found, offsets.stop
 
     def cancel(self) -> None:
         """Make current and later reads raise `KafkaException`; any thread may call it."""

@@ -8,16 +8,16 @@ from collections.abc import Callable
 
 from contracts.attachment_record import StreamUpdate
 from contracts.link import messages
-from contracts.link.forwarding import Delivery, Frame, Page
+from contracts.link.forwarding import Frame, Page
 from coordinator.forwarding.attachment import Attachment
 
 PAGE_BYTES = 256 << 10
 FRAGMENT_BYTES = 512 << 10
 """Below Kafka's default record limit, so no message is too large for a downlink."""
-_FIRST_PROBE, _PROBE_BACKOFF = (
-    3.0,
-    4,
-)  # seconds after the last delivery, and the factor for each further probe
+_FIRST_PROBE = 3.0  # seconds after the last delivery
+_PROBE_BACKOFF = 4
+# An idle edge gets the position once it is this old by both measures. That bounds the catch-up after a move.
+_STALE_SECONDS, _STALE_OFFSETS = 30.0, 10_000
 
 
 class Stream:
@@ -26,29 +26,36 @@ class Stream:
     def __init__(self, partition: int, opening: StreamUpdate, now: float) -> None:
         self.node, self.boot, self.id = opening.node, opening.boot, opening.stream
         self.attachments: dict[str, Attachment] = {}
-        self.due: OrderedDict[Attachment, None] = OrderedDict()
-        """Those that the next pages cover, in turn."""
+        self.due: OrderedDict[Attachment, int] = OrderedDict()
+        """Those that the next pages cover, in turn, each with the cursor's position when it became due."""
         self.next_request = 0
         self.heard_at = now
-        self.probe_at = now + _FIRST_PROBE
-        """When to send an empty page, which reveals to an idle edge that the last frames were lost."""
+        self._sent_at, self._sent_position = now, 0
         self._probe_interval = _FIRST_PROBE
         self._partition, self._writer, self._next_frame = partition, secrets.randbits(63), 0
 
-    def deliveries(self, reload: Callable[[Attachment], None], now: float) -> list[Delivery]:
-        """The content of the next page."""
+    def needs_probe(self, position: int, now: float) -> bool:
+        """Whether to send even an empty page, which reveals lost frames and advances idle clients' positions."""
+        idle = now - self._sent_at
+        is_stale = idle >= _STALE_SECONDS and position - self._sent_position >= _STALE_OFFSETS
+        return bool(self.attachments) and (is_stale or idle >= self._probe_interval)
+
+    def page(
+        self, position: int, sources: dict[int, int], catch_up: Callable[[Attachment], None], now: float
+    ) -> Page:
+        """The next page. Attachments that have run empty behind the cursor are passed to `catch_up`."""
         self._probe_interval = _FIRST_PROBE if self.due else self._probe_interval * _PROBE_BACKOFF
-        self.probe_at = now + self._probe_interval
+        self._sent_at, self._sent_position = now, position
         deliveries, room = [], PAGE_BYTES
         while self.due and room > 0:
             attachment, _ = self.due.popitem(last=False)
             delivery, room = attachment.delivery(room)
             deliveries.append(delivery)
             if attachment.can_send:
-                self.due[attachment] = None
-            elif attachment.claim_reload():
-                reload(attachment)
-        return deliveries
+                self.due[attachment] = position
+            elif attachment.claim_catch_up():
+                catch_up(attachment)
+        return Page(position, sources, deliveries, next(iter(self.due.values()), position))
 
     def frame(self, page: Page | bytes, *, is_partial: bool = False) -> Frame:
         """The next frame."""

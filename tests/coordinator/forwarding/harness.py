@@ -12,7 +12,7 @@ from contracts.attachment_record import AttachmentRecord
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.port import Result
-from contracts.persisted_log import PartitionFold
+from contracts.persisted_log import PartitionFold, Position, Repeats
 from coordinator.forwarding.cursor import Cursor, decode_record
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
@@ -50,10 +50,14 @@ class World:
         self._sources = 0
         self._ranges = OffsetRangeReader("unused", TOPICS.persisted)
         self._ranges._offsets = SimpleNamespace(end=lambda *_: len(self.log))
-        self._ranges._ranges = SimpleNamespace(
-            records=lambda _topic, _number, start, end: self.log[start:end]
-        )
+        self._ranges._ranges = SimpleNamespace(records=self._records)
+        self.reread = 0
         self.add_forwarder()
+
+    def _records(self, _topic, _partition, start, end):
+        for record in self.log[start:end]:
+            self.reread += 1
+            yield record
 
     def has_room(self, topic, _partition=0):
         return topic.name not in self.congested
@@ -62,14 +66,17 @@ class World:
         self.in_transit[topic.name].append(value)
         self.written.append(SimpleNamespace(topic=topic.name, value=value, failed=failed))
 
-    def add_forwarder(self):
-        cursor = Cursor(0, self.store.partition_position(0), Counters())
+    def add_forwarder(self, *, has_store=True):
+        start = (
+            self.store.partition_position(0) if has_store else Position(len(self.log), Repeats().to_json())
+        )
+        cursor = Cursor(0, start, Counters())
         outlets = Outlets(TOPICS, self.services, self)
         self.forwarders.append(ForwardedPartition(cursor, self.store, self._ranges, outlets, len(self.log)))
 
-    def move_partition(self):
+    def move_partition(self, *, has_store=True):
         self.close()
-        self.add_forwarder()
+        self.add_forwarder(has_store=has_store)
 
     def close(self):
         while self.forwarders:

@@ -12,28 +12,9 @@ from contracts.persisted_record import EventKind, Message, packet_id
 from coordinator.forwarding.partition import STREAM_TIMEOUT
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
-from stores import open_store
-from tests.coordinator.forwarding.harness import TOPICS, Edge, World, run_inline
+from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_gate import Counted
-
-
-@pytest.fixture
-async def world(tmp_path, monkeypatch):
-    loop, errors = asyncio.get_running_loop(), []
-    loop.set_exception_handler(lambda _, context: errors.append(context))
-    monkeypatch.setattr(loop, "run_in_executor", run_inline)
-    monkeypatch.setattr("coordinator.forwarding.partition._MAX_PAUSE", 0)
-    world = World(open_store(f"sqlite:///{tmp_path}/store.db"))
-    yield world
-    world.close()
-    world.store.close()
-    assert errors == []
-
-
-@pytest.fixture
-async def edge(world):
-    return Edge(world)
 
 
 def tick(world, seconds):
@@ -276,7 +257,7 @@ async def test_a_load_does_not_hold_acknowledged_messages_while_the_sink_lags(wo
     await edge.connect()
     assert world.route(30) + world.route(30, qos=2) == await edge.drain()
     queued = world.route(2)
-    records = world._ranges.read(0, {"c": None}, len(world.log))["c"]
+    records = world._ranges.read(0, {"c": None}, len(world.log))["c"].records
     assert [one.value for one in records if isinstance(one, Message)] == queued
 
 
@@ -305,9 +286,11 @@ async def test_connack_does_not_wait_long_for_a_forwarder(edge, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", range(8))
-async def test_exactly_once_and_in_order_under_random_failures(world, seed):
+async def test_exactly_once_and_in_order_under_random_failures(world, seed, monkeypatch):
     chance = random.Random(seed)
-    edge, expected, received = Edge(world, max_queued=chance.choice([3, 40])), [], []
+    monkeypatch.setattr("coordinator.forwarding.catch_up._SLICE", chance.choice([7, 1_000]))
+    monkeypatch.setattr("coordinator.forwarding.catch_up._MIN_RECORDS", 1)
+    edge, expected, received = Edge(world, max_queued=chance.choice([3, 40])), world.route(30), []
     await edge.connect()
     for _ in range(250):
         records = world.in_transit[chance.choice([edge.downlink, TOPICS.attachments])]
@@ -324,6 +307,10 @@ async def test_exactly_once_and_in_order_under_random_failures(world, seed):
                 world.sink()
             case 7 | 8 | 9 | 10:
                 expected += world.route(chance.randrange(12), qos=chance.choice([1, 2]))
+            case 11:
+                world.route(5, first=chance.choice([0, len(expected) - 5]))
+            case 12:
+                world.move_partition(has_store=False)
             case _:
                 received += edge.acknowledge(edge.client.packets())
         await world.run(chance.randrange(8))

@@ -53,7 +53,7 @@ def position(next_offset: int) -> Position:
 
 def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int) -> dict[str, list[int]]:
     found = reader.thread.submit(reader.read, 0, starts, end).result(PATIENCE)
-    return {client_id: [record.offset for record in records] for client_id, records in found.items()}
+    return {client_id: [record.offset for record in records] for client_id, (records, _) in found.items()}
 
 
 def test_each_client_gets_its_records_without_repeats(reader: OffsetRangeReader) -> None:

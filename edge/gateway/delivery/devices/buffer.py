@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
+from contracts.client_marks import advance_marks
+from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
 from contracts.persisted_record import Message
 
 WINDOW_MESSAGES, WINDOW_BYTES = 2_000, 4 << 20
@@ -24,22 +25,29 @@ class Buffer:
         """The payload size of every unacknowledged message, by offset."""
         self.last_offset = -1
         self.backlog: BacklogSummary | None = None
-        """As of the first load; later ones may lack this connection's acknowledgements."""
+        """As of the first load; later ones may lack this connection's acknowledgements. Its marks advance."""
         self.releases: deque[int] = deque()
         """The offsets whose PUBREC reached an earlier connection, and whose PUBREL is unsent."""
         self._received: set[int] = set()
         self.position: int | None = None
         """The forwarder's position in its latest page for this connection."""
+        self._next_offset, self._is_current = 0, False
         self._limits = max_messages, max_bytes
         self._max_messages = max(min(max_messages, WINDOW_MESSAGES), in_flight)
         self._max_bytes = max(min(max_bytes, WINDOW_BYTES), 1)
         self._bytes = self._freed_messages = self._freed_bytes = 0
 
-    def attach(self) -> tuple[Attach, Credit]:
-        """The commands that attach it to a new stream."""
+    def attach(self, complete: int) -> tuple[Attach, Credit]:
+        """The commands that attach it to a new stream; `complete` is from the last page of the previous one."""
+        resume = None
+        if (backlog := self.backlog) is not None:
+            if self._is_current:
+                self._next_offset = max(self._next_offset, self.last_offset + 1, backlog.end, complete)
+            resume = Resume(self._next_offset, backlog.end, backlog.marks)
+        self._is_current = False
         self._freed_messages = self._freed_bytes = 0
         return (
-            Attach(self.client_id, self.attachment, self.last_offset, *self._limits),
+            Attach(self.client_id, self.attachment, resume, *self._limits),
             Credit(self.client_id, self._max_messages - len(self.sizes), self._max_bytes - self._bytes),
         )
 
@@ -48,13 +56,18 @@ class Buffer:
         self.position = position
         if self.backlog is None:
             self.backlog = delivery.backlog
+        if self.backlog is None:
+            return
+        self._is_current = delivery.behind is None
+        self._next_offset = delivery.behind or self._next_offset
         if delivery.backlog is not None:  # a reload can reveal a PUBREC that was logged late
-            received = {at for at in delivery.backlog.received if at > self.last_offset}
+            received = set(delivery.backlog.received)
             self.releases.extend(sorted(received - self._received))
             self._received = received
         while self.unsent and self.unsent[0].offset < delivery.cleared:
             self.free(self.unsent.popleft().offset)
         for message, _ in delivery.messages:
+            advance_marks(self.backlog.marks, message)
             self.unsent.append(message)
             self.last_offset = message.offset
             self.sizes[message.offset] = size = len(message.value)

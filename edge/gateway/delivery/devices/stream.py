@@ -15,6 +15,7 @@ log = logging.getLogger(__name__)
 
 _REQUEST_CHARACTERS = 100_000  # at up to four bytes each, a request stays below 1 MB
 _COMMAND_CHARACTERS = 10  # the same measure for a command without its client id
+_MARK_CHARACTERS = 3
 
 
 class Stream:
@@ -23,6 +24,8 @@ class Stream:
     def __init__(self, link: Link, partition: int) -> None:
         self.buffers: dict[int, Buffer] = {}
         """By attachment."""
+        self.complete = 0
+        """`Page.complete` of the last page that the buffers have taken."""
         self._link, self._partition = link, partition
         self._loop = asyncio.get_running_loop()
         self._id = self._next_request = self._next_frame = self._writer = self._characters = 0
@@ -33,7 +36,9 @@ class Stream:
     def attach(self, buffer: Buffer) -> None:
         """Request a client's messages."""
         self.buffers[buffer.attachment] = buffer
-        for command in buffer.attach():
+        if buffer.backlog is not None:
+            self._characters += _MARK_CHARACTERS * len(buffer.backlog.marks)
+        for command in buffer.attach(self.complete):
             self.send(command)
 
     def detach(self, buffer: Buffer) -> None:

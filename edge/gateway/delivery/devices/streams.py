@@ -11,6 +11,7 @@ from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPa
 from contracts.link.messages import CoordinatorChanged
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
+from contracts.shared_record import SOURCES
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.stream import Stream
@@ -25,7 +26,7 @@ class Streams:
     """One stream for each partition that has had a client here."""
 
     def __init__(self, context: EdgeContext, marks: DeduplicationOffsets, tracing: Tracing) -> None:
-        self._link, self._boot, self._counters = context.link, context.boot, context.counters
+        self._link, self._context, self._counters = context.link, context, context.counters
         self._marks, self._tracing = marks, tracing
         self._partitions = 0
         self._streams: dict[int, Stream] = {}
@@ -81,10 +82,9 @@ class Streams:
 
     def _receive(self, frame: Frame) -> None:
         stream = self._streams.get(frame.partition)
-        if stream is None or frame.boot != self._boot or (page := stream.receive(frame)) is None:
+        if stream is None or frame.boot != self._context.boot or (page := stream.receive(frame)) is None:
             return
-        for source, offset in page.sources.items():
-            self._marks.see(source, offset)
+        self._see(page.sources)
         tracer = self._tracing.active
         for delivery in page.deliveries:
             if (buffer := stream.buffers.get(delivery.attachment)) is None:
@@ -93,5 +93,13 @@ class Streams:
                 for message, at_ms in delivery.messages:
                     if at_ms is not None:
                         tracer.forwarded(message, frame.partition, at_ms)
+            if delivery.backlog is not None:  # a forwarder that started without the store lacks these
+                self._see(delivery.backlog.marks)
             buffer.take(delivery, page.position)
             self._listeners[buffer]()
+        stream.complete = page.complete
+
+    def _see(self, sources: dict[int, int]) -> None:
+        for source, offset in sources.items():
+            if 0 <= source < SOURCES:
+                self._marks.see(source, offset)

@@ -51,7 +51,7 @@ class Setting:
     def load(self, messages, received=(), sent=(), last_offset=None):
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, sent)
         last_offset = last_offset or max((one.offset for one in messages), default=-1)
-        self.take(*messages, backlog=BacklogSummary(last_offset, sorted(received)))
+        self.take(*messages, backlog=BacklogSummary(last_offset, sorted(received), last_offset + 1, {}))
 
     def take(self, *messages, backlog=None):
         self.buffer.take(Delivery(0, [(one, None) for one in messages], backlog), 0)

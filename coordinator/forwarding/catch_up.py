@@ -1,0 +1,74 @@
+"""Reads the log for connected clients that are behind the cursor. The store and its limits play no part (I6)."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from itertools import cycle
+
+from coordinator.forwarding.attachment import Attachment
+from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.ranges import OffsetRangeReader
+from kafkaio import KafkaException
+
+log = logging.getLogger(__name__)
+
+_SLICE = 20_000  # offsets; backlog loads share the reader and wait for one slice
+_MIN_RECORDS = 500  # a smaller read costs the same fetch
+_RETRY = 1.0  # seconds
+
+
+class CatchUp:
+    """For one partition. Each slice of the log serves all clients whose position is in it.
+
+    Slices start at the newest and the oldest position in turn. A client that is far behind therefore holds up no other
+    (I10), and all clients together cost at most two passes.
+    """
+
+    def __init__(
+        self, cursor: Cursor, ranges: OffsetRangeReader, changed: Callable[[Attachment], None]
+    ) -> None:
+        self._cursor, self._ranges, self._changed = cursor, ranges, changed
+        self._behind: set[Attachment] = set()
+        self._task: asyncio.Task[None] | None = None
+
+    def add(self, attachment: Attachment) -> None:
+        """Read for an attachment until it follows the cursor, is full or is closed."""
+        self._behind.add(attachment)
+        if self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._run())
+
+    def stop(self) -> None:
+        """Cancel all reads."""
+        if self._task is not None:
+            self._task.cancel()
+
+    async def _run(self) -> None:
+        for is_newest in cycle((True, False)):
+            self._behind = {one for one in self._behind if one.is_reading and not one.is_closed}
+            if not self._behind:
+                return
+            positions = [one.next_offset for one in self._behind]
+            try:
+                await self._read(max(positions) if is_newest else min(positions))
+            except KafkaException as error:
+                log.warning("Cannot read the log for %d clients; retrying: %s", len(positions), error)
+                await asyncio.sleep(_RETRY)
+
+    async def _read(self, start: int) -> None:
+        live = self._cursor.position
+        end = min(start + _SLICE, live)
+        served = [one for one in self._behind if start <= one.next_offset < start + _SLICE]
+        if end == live:
+            for attachment in served:
+                attachment.hold()
+        clients = {one.client_id for one in served}
+        limit = max(sum(one.max_messages for one in served), _MIN_RECORDS)
+        found, reached = await asyncio.get_running_loop().run_in_executor(
+            self._ranges.thread, self._ranges.scan, self._cursor.partition, clients, range(start, end), limit
+        )
+        for attachment in served:
+            attachment.replay(found.get(attachment.client_id, ()), reached, is_last=reached == live)
+            if not attachment.is_closed and (attachment.can_send or not attachment.is_reading):
+                self._changed(attachment)

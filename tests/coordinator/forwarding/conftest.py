@@ -1,0 +1,26 @@
+"""A forwarded partition and an edge, without Kafka."""
+
+import asyncio
+
+import pytest
+
+from stores import open_store
+from tests.coordinator.forwarding.harness import Edge, World, run_inline
+
+
+@pytest.fixture
+async def world(tmp_path, monkeypatch):
+    loop, errors = asyncio.get_running_loop(), []
+    loop.set_exception_handler(lambda _, context: errors.append(context))
+    monkeypatch.setattr(loop, "run_in_executor", run_inline)
+    monkeypatch.setattr("coordinator.forwarding.partition._MAX_PAUSE", 0)
+    world = World(open_store(f"sqlite:///{tmp_path}/store.db"))
+    yield world
+    world.close()
+    world.store.close()
+    assert errors == []
+
+
+@pytest.fixture
+async def edge(world):
+    return Edge(world)
