@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 
 import psutil
 
@@ -11,24 +12,19 @@ class CpuMeter:
     """CPU seconds that named processes use from now on; noisy neighbours change it less than throughput."""
 
     def __init__(self, processes: Mapping[str, int]) -> None:
-        self._processes = {name: psutil.Process(pid) for name, pid in processes.items()}
-        self._start: dict[str, float] = {}
+        self._processes = dict(processes)
         self._start = self._read()
 
     def seconds(self) -> dict[str, float]:
-        """User and system seconds since the start, by name."""
-        return {name: now - self._start[name] for name, now in self._read().items()}
+        """User and system seconds since the start, by name; 0 for a process that has ended."""
+        now = self._read()
+        return {name: now[name] - self._start[name] if name in now else 0.0 for name in self._processes}
 
     def _read(self) -> dict[str, float]:
         found = {}
-        for name, process in self._processes.items():
-            try:
-                times = process.cpu_times()
-            except (
-                psutil.NoSuchProcess
-            ):  # What it has used meanwhile is lost; it is no figure's main process.
-                found[name] = self._start[name]
-            else:
+        for name, pid in self._processes.items():
+            with suppress(psutil.NoSuchProcess):  # Spark starts short-lived commands
+                times = psutil.Process(pid).cpu_times()
                 found[name] = times.user + times.system
         return found
 

@@ -14,7 +14,7 @@ FILTERS = tuple(f"{number:049}" for number in range(20_000))
 @pytest.mark.parametrize("packet", [Subscribe(1, tuple(map(Subscription, FILTERS))), Unsubscribe(1, FILTERS)])
 async def test_other_clients_are_served_meanwhile(packet):
     gateway = Gateway()
-    connection = await gateway.accept()
+    connection = gateway.open_accepted()
     send(connection, packet)
     assert not gateway.seen
     await until(lambda: gateway.seen)
@@ -24,7 +24,7 @@ async def test_other_clients_are_served_meanwhile(packet):
 
 async def test_an_invalid_last_filter_rejects_the_whole_packet():
     gateway = Gateway()
-    connection = await gateway.accept()
+    connection = gateway.open_accepted()
     send(connection, write_packet(Unsubscribe(1, FILTERS[:1_000]), V5)[:-1] + b"#")
     await until(lambda: connection.core.state is State.CLOSED)
     assert not gateway.seen
