@@ -18,8 +18,6 @@ READER_SETTINGS: dict[str, str | int | float | bool] = {
     # By default a full prefetch queue pauses fetching for 1 s, though a reader empties it in a tenth of that.
     "fetch.queue.backoff.ms": 10,
     "fetch.error.backoff.ms": 100,
-    # A frozen leader sends no error, so only the periodic refresh finds its successor.
-    "topic.metadata.refresh.interval.ms": 1_000,
 }
 
 offset_of = cast(Callable[[Message], int], Message.offset)

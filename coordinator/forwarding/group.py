@@ -25,7 +25,7 @@ from stores.port import Store
 
 log = logging.getLogger(__name__)
 
-_IDLE = 0.1  # seconds that a stop may wait
+_IDLE = 0.2  # seconds that a stop or a new partition may wait
 _STORE_TIMEOUT = 2.0  # seconds that connected clients wait for a silent store when their partition moves
 
 

@@ -36,7 +36,7 @@ _HANDOVER = 10.0  # seconds that a revocation waits for the running batch; below
 _LEAVE = 4.0  # seconds to leave the group; a new group's first rebalance takes 3 s by default
 _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
-    "coordinator.query.interval.ms": 1_000,  # a frozen coordinator sends no error that would prompt a query
+    "coordinator.query.interval.ms": 2_000,  # a frozen coordinator sends no error that would prompt a query
     "fetch.queue.backoff.ms": 10,
     "fetch.wait.max.ms": 300,  # a partition that has just loaded waits for the fetch in flight
 }
