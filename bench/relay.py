@@ -1,4 +1,4 @@
-"""A slow link to one plaintext Kafka broker: a loopback relay that delays, stalls and counts traffic.
+"""An unreliable link to one plaintext Kafka broker: a loopback relay that delays, stalls, resets and counts traffic.
 
 Kafka clients connect to the address that the broker advertises, so the relay puts its own port into the responses.
 A node that bootstraps from the relay therefore stays behind it, and the broker needs no extra listener.
@@ -8,14 +8,20 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
 import threading
-from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager, suppress
-from typing import Self
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Self, cast
 
-_CHUNK_BYTES = 256 * 1024
+import uvloop
+
 _CHUNKS_IN_FLIGHT = 256
 """Per connection and direction. Beyond that the sender feels back pressure."""
+_TIMER_RESOLUTION = 0.001  # of libuv
+_RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER with a timeout of zero
 
 
 class KafkaRelay:
@@ -30,19 +36,20 @@ class KafkaRelay:
         host, _, port = broker.rpartition(":")
         self._broker = (host, int(port))
         self._listener = socket.create_server((host, 0))
-        self._address = (host, self._listener.getsockname()[1])
-        self.bootstrap = f"{host}:{self._address[1]}"
+        own_port = self._listener.getsockname()[1]
+        self._replacement = _encoded(*self._broker), _encoded(host, own_port)
+        self.bootstrap = f"{host}:{own_port}"
         """What a node behind the relay takes for `--kafka`."""
         self.round_trip = round_trip
         self.bytes_up = 0
         """TCP payload from the clients."""
         self.bytes_down = 0
         """TCP payload from the broker."""
-        self._connections: set[asyncio.Task[None]] = set()
-        self._flowing = asyncio.Event()
-        self._flowing.set()
+        self._sockets: set[_Socket] = set()
+        self._is_stalled = False
+        self._is_refusing = False
         self._closed = asyncio.Event()
-        self._loop = asyncio.new_event_loop()
+        self._loop = uvloop.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="kafka-relay", daemon=True)
 
     def __enter__(self) -> Self:
@@ -61,15 +68,15 @@ class KafkaRelay:
     @property
     def connections(self) -> int:
         """How many are open."""
-        return len(self._connections)
+        return sum(isinstance(one, _ClientSocket) for one in self._sockets.copy())
 
     def stall(self) -> None:
         """Hold back all traffic, including that of new connections and the news that one has closed."""
-        self._flowing.clear()
+        self._is_stalled = True
 
     def resume(self) -> None:
         """Deliver what was held back, and continue."""
-        asyncio.run_coroutine_threadsafe(self._resume(), self._loop).result()
+        self._call(self._resume)
 
     @contextmanager
     def stalled(self) -> Iterator[None]:
@@ -81,85 +88,156 @@ class KafkaRelay:
             self.resume()
 
     def cut(self) -> None:
-        """Close the open connections and discard what is in flight."""
-        asyncio.run_coroutine_threadsafe(self._cut(), self._loop).result()
+        """Reset the open connections and discard what is in flight."""
+        self._call(self._cut)
+
+    @contextmanager
+    def refusing(self) -> Iterator[None]:
+        """Reset the open connections, and every new one for the duration of a block."""
+        self._is_refusing = True
+        self.cut()
+        try:
+            yield
+        finally:
+            self._is_refusing = False
+
+    def _call(self, function: Callable[[], None]) -> None:
+        async def call() -> None:
+            function()
+
+        asyncio.run_coroutine_threadsafe(call(), self._loop).result()
 
     def _run(self) -> None:
         with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
             runner.run(self._serve())
 
     async def _serve(self) -> None:
-        server = await asyncio.start_server(self._accept, sock=self._listener)
+        server = await self._loop.create_server(lambda: _ClientSocket(self), sock=self._listener)
         await self._closed.wait()
         server.close()
-        await self._cut()
+        self._is_refusing = True
+        self._cut()
 
-    async def _resume(self) -> None:
-        self._flowing.set()
+    def _resume(self) -> None:
+        self._is_stalled = False
+        for one in list(self._sockets):
+            one.flush()
 
-    async def _cut(self) -> None:
-        for connection in self._connections:
-            connection.cancel()
-        await asyncio.gather(*self._connections, return_exceptions=True)
+    def _cut(self) -> None:
+        for one in list(self._sockets):
+            one.reset()
+            one.peer.reset()
 
-    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # asyncio leaves Nagle's algorithm on for sockets from `socket.create_server`.
-        writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection = asyncio.create_task(self._relay(reader, writer))
-        self._connections.add(connection)
-        connection.add_done_callback(self._connections.discard)
-        connection.add_done_callback(lambda _: writer.close())
 
-    async def _relay(self, from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
-        await asyncio.sleep(self.round_trip)
-        await self._flowing.wait()
-        try:
-            from_broker, to_broker = await asyncio.open_connection(*self._broker)
-        except OSError:
-            return
-        try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._forward(self._requests(from_client), to_broker))
-                tasks.create_task(self._forward(self._responses(from_broker), to_client))
-        except* OSError:
-            pass  # One side has gone, so the other is closed too.
-        finally:
-            to_broker.close()
+class _Socket(asyncio.Protocol):
+    """One of a relayed connection's two sockets, with the data that waits to be written to it."""
 
-    async def _requests(self, reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
-        while chunk := await reader.read(_CHUNK_BYTES):
-            self.bytes_up += len(chunk)
-            yield chunk
+    peer: _Socket
 
-    async def _responses(self, reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
-        advertised, own = _encoded(*self._broker), _encoded(*self._address)
-        while True:
-            size = await reader.readexactly(4)
-            response = size + await reader.readexactly(int.from_bytes(size))
-            self.bytes_down += len(response)
-            yield response.replace(advertised, own)
+    def __init__(self, relay: KafkaRelay) -> None:
+        self._relay = relay
+        self._transport: asyncio.Transport | None = None
+        self._queue: deque[tuple[float, bytes]] = deque()
+        self._timer: asyncio.TimerHandle | None = None
+        self._is_writable = True
+        self._is_reset = False
 
-    async def _forward(self, chunks: AsyncIterator[bytes], writer: asyncio.StreamWriter) -> None:
-        in_flight: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(_CHUNKS_IN_FLIGHT)
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._deliver(in_flight, writer))
-            with suppress(OSError, EOFError):
-                async for chunk in chunks:
-                    await in_flight.put((self._loop.time(), chunk))
-            await in_flight.put((self._loop.time(), b""))
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        self._relay._sockets.add(self)
+        if self._is_reset or self._relay._is_refusing:
+            self.reset()
+        self.flush()
 
-    async def _deliver(
-        self, in_flight: asyncio.Queue[tuple[float, bytes]], writer: asyncio.StreamWriter
-    ) -> None:
-        while True:
-            sent_at, chunk = await in_flight.get()
-            await asyncio.sleep(sent_at + self.round_trip / 2 - self._loop.time())
-            await self._flowing.wait()
-            if not chunk:
-                writer.close()
+    def connection_lost(self, _error: Exception | None) -> None:
+        self._relay._sockets.discard(self)
+        self.peer.send(b"")
+
+    def pause_writing(self) -> None:
+        self._is_writable = False
+
+    def resume_writing(self) -> None:
+        self._is_writable = True
+        self.flush()
+
+    def send(self, chunk: bytes, not_before: float = 0.0) -> None:
+        """Write a chunk after the link's delay. An empty one closes the socket."""
+        self._queue.append((max(time.monotonic(), not_before) + self._relay.round_trip / 2, chunk))
+        if len(self._queue) >= _CHUNKS_IN_FLIGHT and (source := self.peer.open_transport):
+            source.pause_reading()
+        self.flush()
+
+    def flush(self) -> None:
+        """Write the chunks that are due."""
+        while self._queue and self._is_writable and not self._relay._is_stalled:
+            if self._timer or not (transport := self.open_transport):
                 return
-            writer.write(chunk)
-            await writer.drain()
+            due_at, chunk = self._queue[0]
+            if (wait := due_at - time.monotonic()) > 0:
+                self._timer = self._relay._loop.call_later(max(wait, _TIMER_RESOLUTION), self._on_timer)
+                return
+            if len(self._queue) == _CHUNKS_IN_FLIGHT and (source := self.peer.open_transport):
+                source.resume_reading()
+            self._queue.popleft()
+            if chunk:
+                transport.write(chunk)
+            else:
+                transport.close()
+
+    def reset(self) -> None:
+        """Close with a TCP reset, now or as soon as the socket is connected."""
+        self._is_reset = True
+        if transport := self.open_transport:
+            transport.get_extra_info("socket").setsockopt(
+                socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE
+            )
+            transport.abort()
+
+    @property
+    def open_transport(self) -> asyncio.Transport | None:
+        return self._transport if self._transport and not self._transport.is_closing() else None
+
+    def _on_timer(self) -> None:
+        self._timer = None
+        self.flush()
+
+
+class _ClientSocket(_Socket):
+    def __init__(self, relay: KafkaRelay) -> None:
+        super().__init__(relay)
+        self.peer = _BrokerSocket(relay, self)
+        self._established_at = time.monotonic() + relay.round_trip
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        if self.open_transport:
+            self._connecting = asyncio.create_task(self._connect())
+
+    def data_received(self, data: bytes) -> None:
+        self._relay.bytes_up += len(data)
+        self.peer.send(data, self._established_at)
+
+    async def _connect(self) -> None:
+        try:
+            await self._relay._loop.create_connection(lambda: self.peer, *self._relay._broker)
+        except OSError:
+            self.send(b"")
+
+
+class _BrokerSocket(_Socket):
+    def __init__(self, relay: KafkaRelay, peer: _Socket) -> None:
+        super().__init__(relay)
+        self.peer = peer
+        self._received = bytearray()
+
+    def data_received(self, data: bytes) -> None:
+        # Only whole responses are passed on, because an address can span two reads.
+        received = self._received
+        received += data
+        while len(received) >= (size := 4 + int.from_bytes(received[:4])):
+            self._relay.bytes_down += size
+            self.peer.send(bytes(received[:size]).replace(*self._relay._replacement))
+            del received[:size]
 
 
 def _encoded(host: str, port: int) -> bytes:

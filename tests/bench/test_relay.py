@@ -1,5 +1,6 @@
 """The relay, between librdkafka's clients and its mock broker."""
 
+import socket
 import time
 
 import pytest
@@ -53,3 +54,29 @@ def test_a_client_resends_what_a_cut_discarded(relay, send):
         relay.cut()
     assert send(b"next") == 0
     assert relay.bytes_up > up + 20_000
+
+
+def test_a_refusing_relay_resets_new_connections_too(relay, send):
+    with relay.refusing():
+        with pytest.raises(ConnectionResetError), connect(relay) as client:
+            client.recv(1)
+        assert send(b"held", 10 * ROUND_TRIP) == 1
+    assert send(b"next") == 0
+
+
+def test_held_requests_arrive_even_if_their_sender_has_closed():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as broker,
+        KafkaRelay(f"127.0.0.1:{broker.getsockname()[1]}") as relay,
+    ):
+        with relay.stalled(), connect(relay) as client:
+            for number in range(300):  # beyond the 256 chunks at which the relay stops reading
+                client.sendall(b"x")
+                while relay.bytes_up <= number < 256:
+                    time.sleep(0.0001)
+        with broker.accept()[0] as connection:
+            assert connection.recv(301, socket.MSG_WAITALL) == b"x" * 300
+
+
+def connect(relay):
+    return socket.create_connection(tuple(relay.bootstrap.split(":")), timeout=60)
