@@ -93,6 +93,13 @@ class ConnectRequested:
     """Seconds, as it asked for."""
     will: Will | None = None
     """In the record's headers."""
+    connected_at_ms: int = 0
+    """From a remote edge, whose `at_ms` the intake replaces: when the client connected, by the cluster's clock."""
+
+    @property
+    def received_at_ms(self) -> int:
+        """When the node received the CONNECT; never after `at_ms`, whatever an edge claims."""
+        return min(self.connected_at_ms, self.at_ms) if self.connected_at_ms > 0 else self.at_ms
 
 
 @dataclass(frozen=True, slots=True)

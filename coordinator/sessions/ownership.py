@@ -76,6 +76,7 @@ from coordinator.sessions.effects import (
     Subscribe,
     Unsubscribe,
 )
+from coordinator.sessions.late_events import is_superseded
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.removals import Removals
 from coordinator.sessions.wills import StoredWills
@@ -179,6 +180,9 @@ class Ownership:
 
     def _connect(self, client_id: str, event: ConnectRequested, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
+        if session is not None and is_superseded(event, session, now_ms):
+            yield refusal(client_id, event, SESSION_TAKEN_OVER)
+            return
         if session is None or session.state == OFFLINE:
             yield from self._wills.keep(client_id, event.connection, event.will)
             yield from self._grant(client_id, event, now_ms)
@@ -405,7 +409,7 @@ class Ownership:
             connect.expiry,
             connect.protocol,
             connect.client_type,
-            connect.at_ms,
+            connect.received_at_ms,
             is_persistent=connect.expiry > 0 or (session is not None and session.is_persistent),
             warning=connect.warning,
             user_name=connect.user_name,

@@ -1,0 +1,52 @@
+"""Events that a node delivers after it was cut off."""
+
+from dataclasses import replace
+
+import pytest
+
+from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Refused
+from coordinator.sessions.effects import Answer
+from coordinator.sessions.ownership import Ownership
+
+
+def connect(node, at_ms, **fields):
+    return replace(ConnectRequested(node, "boot", f"{node}@{at_ms}", False, 600, 5, DEVICE, at_ms), **fields)
+
+
+def end_of(request):
+    return ConnectionEnded(request.node, request.boot, request.connection, 600, request.at_ms)
+
+
+def after(*events):
+    ownership = Ownership()
+    for event in events:
+        ownership.apply("id", event, getattr(event, "at_ms", 0))
+    return ownership
+
+
+NEWER = connect("gw2", 20_000)
+
+
+@pytest.mark.parametrize("history", [[NEWER], [NEWER, end_of(NEWER)], [connect("gw3", 0), NEWER]])
+@pytest.mark.parametrize("late", [connect("gw1", 10_000), connect("edge1", 30_000, connected_at_ms=10_000)])
+def test_a_late_connect_yields_to_a_newer_connection(history, late):
+    ownership = after(*history)
+    before = ownership.session("id")
+    effects = ownership.apply("id", replace(late, clean_start=True), 30_000)
+    assert effects == [Answer(late.node, "id", Refused(late.connection, 0x8E))]
+    assert ownership.session("id") == before
+
+
+@pytest.mark.parametrize(
+    ("holder", "newcomer", "now_ms"),
+    [
+        (NEWER, connect("gw1", 19_000), 20_500),
+        (NEWER, connect("gw2", 10_000), 30_000),
+        (connect("edge1", 29_000, connected_at_ms=1), connect("edge2", 30_000, connected_at_ms=2), 30_000),
+    ],
+    ids=["clock skew", "same node", "two offline edges"],
+)
+def test_other_connects_take_over(holder, newcomer, now_ms):
+    ownership = after(holder)
+    ownership.apply("id", newcomer, now_ms)
+    assert ownership.session("id").pending == newcomer
