@@ -1,6 +1,6 @@
 """Records of `tbmq.sys.state` (compacted): the status that each component reports every few seconds.
 
-Key = `gateway/<node>` (for every role), `router` or `sink/<name>`, value = JSON. A component that misses a few
+Key = `gateway/<node>` (for every role), `router/<id>` or `sink/<name>`, value = JSON. A component that misses a few
 intervals is unresponsive; one that shuts down cleanly reports that. A tombstone removes a component from the list.
 Readers skip keys and fields that they do not know.
 """
@@ -17,12 +17,14 @@ from contracts.errors import ContractError, RecordError
 from contracts.kafka_topics import validate_node
 
 ROUTER_KEY = b"router"
+"""The active router repeats its record under this key, the only one that versions without standbys use."""
 SESSION_SINK = "sluicemq-sink"
 """The name of the sink of persistent sessions; the other sinks are optional."""
 ARCHIVE_SINK, MESSAGE_SINK, STATISTICS_SINK = "sluicemq-archive", "sluicemq-messages", "sluicemq-statistics"
 COMBINED, EDGE, COORDINATOR = "combined", "edge", "coordinator"
 """The roles of a node."""
 _GATEWAY = "gateway/"
+_ROUTER = "router/"
 _SINK = "sink/"
 _INTERVALS = 3
 """A component that misses this many records is unresponsive."""
@@ -99,6 +101,16 @@ class Authentication:
 
 
 @dataclass(frozen=True, slots=True)
+class SpoolState:
+    """The messages in an edge's spool that have not been forwarded."""
+
+    records: int
+    size_bytes: int
+    limit_bytes: int
+    oldest_age_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class GatewayState:
     """A node of any role. A coordinator has no listeners; an edge has no `router` and `share_strategies`."""
 
@@ -136,18 +148,19 @@ class GatewayState:
     coordinator: str | None = None
     """The node that serves this edge, once it is known."""
     peak_connections: int = 0
+    spool: SpoolState | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class RouterState:
-    """The router."""
+    """One router."""
 
     at_ms: int
     interval_s: float
     boot: str
     started_at_ms: int
     state: str
-    """`starting`, `running`, `rolling_over`, `waiting_for_kafka`, `restarting`, `failed` or `stopped`."""
+    """`starting`, `standby`, `running`, `rolling_over`, `waiting_for_kafka`, `restarting`, `failed` or `stopped`."""
     version: str = ""
     trigger: str = ""
     """`realtime`, `microbatch` or `available-now`."""
@@ -173,6 +186,13 @@ class RouterState:
     routed: tuple[int, ...] = ()
     """For each partition of `tbmq.msg.all`: all before this offset is routed; how far beyond, coordinators know."""
     failing: tuple[FailingCheck, ...] = ()
+    router_id: str = ""
+    """Empty from a version without standbys."""
+    has_stable_id: bool = False
+    """Whether the id was configured. Otherwise it can change with each start."""
+    is_active: bool = True
+    """Whether it has the active role, or had it when it stopped."""
+    takeovers: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +219,11 @@ def gateway_key(node: str) -> bytes:
     return f"{_GATEWAY}{node}".encode()
 
 
+def router_key(router_id: str) -> bytes:
+    """The key of a router's record."""
+    return f"{_ROUTER}{router_id}".encode() if router_id else ROUTER_KEY
+
+
 def sink_key(name: str) -> bytes:
     """The key of a sink's record."""
     return f"{_SINK}{name}".encode()
@@ -212,19 +237,19 @@ def encode(state: ComponentState) -> tuple[bytes, bytes]:
         case SinkState():
             key = sink_key(state.name)
         case RouterState():
-            key = ROUTER_KEY
+            key = router_key(state.router_id)
     return key, typed_json.dump(state)
 
 
 def node_of(key: bytes | None) -> str | None:
-    """The node whose record a key names; None for the router's.
+    """The node whose record a key names; None for a router's.
 
     Raises:
         RecordError: It names neither.
     """
-    if key == ROUTER_KEY:
-        return None
     name = h.text("key", key)
+    if key == ROUTER_KEY or name.startswith(_ROUTER):
+        return None
     node = name.removeprefix(_GATEWAY)
     try:
         if node == name:
@@ -248,7 +273,10 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
         return sink
     node = node_of(key)
     if node is None:
-        return typed_json.load(RouterState, value, "the router's state")
+        router = typed_json.load(RouterState, value, "a router's state")
+        if key != ROUTER_KEY and h.text("key", key) != _ROUTER + router.router_id:
+            raise RecordError("a router's state does not match its key")
+        return router
     state = typed_json.load(GatewayState, value, f"the state of {node}")
     if state.node != node:
         raise RecordError(f"the state of {node} says that it is that of another")

@@ -1,7 +1,6 @@
-"""What has become of a router since it started: written by its supervision, read by whoever tells of it (telling.py).
+"""A router's state and statistics since it started.
 
-Plain fields, each written by the supervisor's thread alone; who reads them from another thread may see some of them a
-moment earlier than others.
+The supervisor writes the fields without a lock, so another thread may read some of them before others have changed.
 """
 
 from __future__ import annotations
@@ -15,13 +14,13 @@ from typing import Any
 
 from contracts.wall_clock import epoch_ms
 
-STARTING, RUNNING, ROLLING_OVER = "starting", "running", "rolling_over"
+STARTING, STANDBY, RUNNING, ROLLING_OVER = "starting", "standby", "running", "rolling_over"
 WAITING, RESTARTING, FAILED, STOPPED = "waiting_for_kafka", "restarting", "failed", "stopped"
 
 
 @dataclass
 class Chronicle:
-    """One life of the router."""
+    """One run of the router."""
 
     state: str = STARTING
     """One of the names above."""
@@ -39,14 +38,26 @@ class Chronicle:
     routed: Mapping[int, int] = field(default_factory=dict)
     """By partition of `tbmq.msg.all`: all before this offset is routed."""
     changed: threading.Event = field(default_factory=threading.Event)
-    """Set when something has happened; whoever tells of it clears it."""
+    """Set when something has happened; the status reporter clears it."""
+    is_active: bool = False
+    takeovers: int = 0
     _rollover_began_at: float = 0.0
 
     def enter(self, state: str) -> None:
-        """Be in a state from now on."""
+        """Change the state. `STANDBY` gives up the active role."""
+        if state == STANDBY:
+            self.is_active = False
         if state != self.state:
             self.state = state
             self.changed.set()
+
+    def activated(self, took_over: bool) -> None:
+        """The router has claimed the active role; `took_over` if another one had it."""
+        self.is_active = True
+        self.takeovers += took_over
+        if self.state == STANDBY:
+            self.state = STARTING
+        self.changed.set()
 
     def query_started(self) -> None:
         """A generation's query has been started."""

@@ -1,18 +1,19 @@
-"""What the router tells operators of itself; it happens a few times a minute, in the driver, and never per message.
-
-How long messages take through the router, and how many wait before it, the coordinators know by their probes.
-"""
+"""The metrics of a router's driver. Latency and backlog are measured by the coordinators' probes."""
 
 from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 from pyspark.sql.streaming.query import StreamingQuery
 
+from routing.chronicle import FAILED, STANDBY, STOPPED, Chronicle
 from routing.survey import Survey
 from telemetry.registry import process_registry
 
@@ -20,11 +21,26 @@ PREFIX = "sluicemq_router_"
 _SECONDS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
-class RouterMetrics:
-    """The router's own registry, and what the supervisor tells it."""
+class _RoleCollector(Collector):
+    def __init__(self, chronicle: Chronicle) -> None:
+        self._chronicle = chronicle
 
-    def __init__(self) -> None:
+    def collect(self) -> Iterator[Metric]:
+        chronicle = self._chronicle
+        is_active = chronicle.is_active and chronicle.state not in (FAILED, STOPPED)
+        yield GaugeMetricFamily(f"{PREFIX}active", "1 on the active router.", is_active)
+        yield GaugeMetricFamily(
+            f"{PREFIX}standby", "1 on a router that is ready to take over.", chronicle.state == STANDBY
+        )
+        yield CounterMetricFamily(f"{PREFIX}takeovers", "Takeovers from another router.", chronicle.takeovers)
+
+
+class RouterMetrics:
+    """The router's registry, updated by the supervisor."""
+
+    def __init__(self, chronicle: Chronicle | None = None) -> None:
         registry = self.registry = process_registry("router")
+        registry.register(_RoleCollector(chronicle or Chronicle()))
         self.generation = _gauge(registry, "generation", "Number of the generation in charge.")
         self.generation_began = _gauge(
             registry, "generation_start_time_seconds", "When that one was started, seconds since 1970."

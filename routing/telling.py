@@ -1,16 +1,17 @@
-"""Tells of the router in `tbmq.sys.state`, every few seconds and when something has happened.
+"""Reports a router's state to `tbmq.sys.state`, every few seconds and after each change.
 
-In a thread of its own: a rollover may take a minute, and a router that says nothing counts as gone. Nothing depends on
-these records; while Kafka does not take them they are dropped.
+It has its own thread, because a rollover can block the supervisor for a minute. Failover does not depend on these
+records, and they are dropped while Kafka is unavailable.
 """
 
 from __future__ import annotations
 
 import logging
+import os
+import socket
 import threading
 import uuid
 from collections.abc import Callable
-from importlib.metadata import PackageNotFoundError, version
 
 from contracts import state_record
 from contracts.state_record import RouterState
@@ -19,6 +20,7 @@ from kafkaio import Kafka, KafkaError, KafkaException, Message
 from kafkaio.clients import new_producer
 from routing.supervision import Supervisor
 from telemetry.health import Health
+from telemetry.version import installed_version
 
 INTERVAL_SECONDS = 5.0
 _SECONDS_TO_TAKE = 10.0
@@ -33,12 +35,12 @@ class Telling:
     def __init__(
         self, kafka: Kafka, topic: str, describe: Callable[[], RouterState], changed: threading.Event
     ) -> None:
-        """Prepare to tell.
+        """Prepare to report.
 
         Args:
             kafka: Bootstrap servers.
             topic: `tbmq.sys.state`.
-            describe: Tells the state as of now; called in another thread.
+            describe: Returns the current state; called in another thread.
             changed: Set when it has changed.
         """
         self._topic = topic
@@ -52,11 +54,11 @@ class Telling:
         self._thread = threading.Thread(target=self._run, name="telling", daemon=True)
 
     def start(self) -> None:
-        """Tell now, and go on."""
+        """Report now, and then periodically."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Tell the last state, and no more; nothing where nothing was told."""
+        """Report the final state, if reporting was started."""
         if not self._thread.is_alive():
             return
         self._stopping.set()
@@ -73,9 +75,12 @@ class Telling:
             self._changed.wait(INTERVAL_SECONDS)
 
     def _tell(self) -> None:
-        key, value = state_record.encode(self._describe())
+        state = self._describe()
+        key, value = state_record.encode(state)
         try:
             self._producer.produce(self._topic, value, key, on_delivery=self._told)
+            if state.is_active:
+                self._producer.produce(self._topic, value, state_record.ROUTER_KEY)
         except (BufferError, KafkaException) as error:
             _log.debug("the router's state could not be written: %s", error)
 
@@ -85,9 +90,12 @@ class Telling:
         self._is_refused = error is not None
 
 
-def describe(supervisor: Supervisor, trigger: str, health: Health) -> Callable[[], RouterState]:
-    """What is told of this life of the router: a function that says how it is at the moment."""
-    boot, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), _version()
+def describe(
+    supervisor: Supervisor, trigger: str, health: Health, router_id: str | None = None
+) -> Callable[[], RouterState]:
+    """Return a function that gives the current state. The id defaults to the host name and process id."""
+    boot, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
+    name = router_id or f"{socket.gethostname()}-{os.getpid()}"
 
     def state() -> RouterState:
         plan, chronicle = supervisor.plan, supervisor.chronicle
@@ -113,13 +121,10 @@ def describe(supervisor: Supervisor, trigger: str, health: Health) -> Callable[[
             shapes=len(plan.shapes),
             routed=tuple(offset for _, offset in sorted((routed or {}).items())),
             failing=state_record.failing_checks(health.failing()),
+            router_id=name,
+            has_stable_id=bool(router_id),
+            is_active=chronicle.is_active,
+            takeovers=chronicle.takeovers,
         )
 
     return state
-
-
-def _version() -> str:
-    try:
-        return version("sluicemq")
-    except PackageNotFoundError:
-        return "unknown"  # run from a folder that nobody installed

@@ -29,13 +29,13 @@ def submit(
 ) -> None:
     """Run a Spark job with spark-submit, on this machine or on a cluster.
 
-    `router` routes messages, `sink` fills the session store, `archive`, `messages` and `statistics` keep histories,
-    `sinks` runs several sinks in one JVM, and `replay` routes past messages again.
+    `router` routes messages (a second one is a standby), `sink` fills the session store, `archive`, `messages` and
+    `statistics` keep histories, `sinks` runs several sinks in one JVM, and `replay` routes past messages again.
 
     After the job's name come its options (`--config`, `--kafka`, …) and those of spark-submit (`--master`,
     `--conf`, …), in any order:
 
-    `sluicemq submit router --kafka-config client.properties --checkpoint router --master spark://master:7077`
+    `sluicemq submit router --kafka-config client.properties --master spark://master:7077`
     """
     if job is None:
         if not show_help:

@@ -145,6 +145,9 @@ def up(
         int, typer.Option(min=0, max=64, help="Additional gateways in the edge role, listed last in `mqtt`.")
     ] = 0,
     coordinators: Annotated[int, typer.Option(min=0, max=64, help="Additional coordinators.")] = 0,
+    routers: Annotated[
+        int, typer.Option(min=1, max=8, help="Routers: one is active, the others are standbys.")
+    ] = 1,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -190,6 +193,7 @@ def up(
         ordering_rules=ordering_rules(ordering_rule),
         edges=edges,
         coordinators=coordinators,
+        routers=routers,
     )
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)

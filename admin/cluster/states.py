@@ -70,10 +70,30 @@ class StateView:
                  if isinstance(state, GatewayState)]  # fmt: skip
         return sorted(found, key=lambda pair: pair[0].node)
 
+    def routers(self) -> list[tuple[RouterState, Seen]]:
+        """All routers, by id. One that ended without a stable id is omitted once another has started."""
+        found = [
+            (state, self._seen(state, at))
+            for key, (state, at) in sorted(self._found.copy().items())
+            if isinstance(state, RouterState) and (key == state_record.ROUTER_KEY) == (not state.router_id)
+        ]
+        last_start_ms = max((state.started_at_ms for state, _ in found), default=0)
+        return [
+            (state, seen)
+            for state, seen in found
+            if seen.life == LIVING or state.has_stable_id or state.at_ms >= last_start_ms
+        ]
+
+    def active_router(self) -> tuple[RouterState, Seen] | None:
+        """The active router. A killed one still claims the role for some seconds, with an older generation."""
+        claims = [(state, seen) for state, seen in self.routers() if state.is_active and seen.life == LIVING]
+        return max(claims, key=lambda pair: (pair[0].generation, -pair[1].seconds_ago), default=None)
+
     def router(self) -> tuple[RouterState, Seen] | None:
-        """The router; None where none has ever said anything."""
-        state, at = self._found.get(state_record.ROUTER_KEY, (None, 0.0))
-        return (state, self._seen(state, at)) if isinstance(state, RouterState) else None
+        """The active router, else a running one, else the last that reported; None if there is none."""
+        return self.active_router() or min(
+            self.routers(), key=lambda pair: (pair[1].life != LIVING, pair[1].seconds_ago), default=None
+        )
 
     def sinks(self) -> list[tuple[SinkState, Seen]]:
         """All sinks, by name."""

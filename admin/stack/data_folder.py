@@ -4,7 +4,7 @@ DIR/lock        held while a stack runs on DIR; contains the supervisor's proces
 DIR/cluster.json  the Kafka cluster and topic prefix that the stored offsets refer to
 DIR/logs/       one file a part
 DIR/kafka/      the broker's data and settings
-DIR/router/     the router's checkpoint and its scratch space
+DIR/router/     the router's caches and scratch space; router2/ and so on for further routers
 DIR/sink/       the sinks' scratch space
 DIR/spark/      the Spark cluster's folders, where the stack has one
 DIR/valkey/     the embedded store's data
@@ -48,7 +48,7 @@ class DataFolder:
 
     @property
     def checkpoint(self) -> Path:
-        """The router's checkpoint."""
+        """Where earlier versions kept the router's position, which is migrated to Kafka."""
         return self.path / "router" / "checkpoint"
 
     @property

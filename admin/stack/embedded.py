@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from admin.errors import UsageError
+from admin.errors import PartError, UsageError
 from admin.kafka_errors import admin_errors
 from admin.stack import administration, gateway, kafka, router, sink, spark_cluster, valkey
 from admin.stack.administration import Administration, administration_at
@@ -26,7 +26,7 @@ from admin.stack.java import find_java
 from admin.stack.kafka import HEAP_MIB, KafkaBroker
 from admin.stack.metrics import MetricsPorts
 from admin.stack.ports import LOOPBACK, free_ports, require_free
-from admin.stack.router import router_part, slots_for
+from admin.stack.router import has_role, router_names, router_part, slots_for
 from admin.stack.sink import Sinks, check_stores, sink_part
 from admin.stack.sink_announcement import announce_sinks
 from admin.stack.spark_cluster import SparkCluster
@@ -49,12 +49,12 @@ from kafkaio.topics import configured_overrides
 _READY_MARKS = {
     "kafka": kafka.STARTED,
     "valkey": valkey.STARTED,
-    "router": router.STARTED,
     "sink": sink.STARTED,
     "admin": administration.STARTED,
     "spark-master": spark_cluster.MASTER_STARTED,
 }
 _READY_MARK_OF_GATEWAY = gateway.ROUTED
+_ROLE_POLL_SECONDS = 0.25
 
 
 @dataclass(frozen=True)
@@ -111,6 +111,10 @@ class StackOptions:
     """Gateways in the edge role. They follow the combined ones in `Stack.mqtt`, and so do their ports."""
     coordinators: int = 0
     """Coordinators besides those inside the combined gateways."""
+    routers: int = 1
+    """One is active, and the others are standbys."""
+    customize: Callable[[Part], Part] = lambda part: part
+    """Adjusts the command or environment of each SluiceMQ process before its first start."""
 
 
 @dataclass(frozen=True)
@@ -142,6 +146,36 @@ class Stack:
         """How to reach the stack's Kafka."""
         return self.existing_kafka or KafkaConnection(self.kafka)
 
+    @property
+    def routers(self) -> list[str]:
+        """The routers' part names: `router`, `router2` and so on."""
+        return [name for name in self.supervisor.names if name.startswith("router")]
+
+    def active_router(self, seconds: float = 60.0) -> str:
+        """Wait until exactly one responsive router is active, and return its name.
+
+        Raises:
+            PartError: The time ran out.
+        """
+        deadline = time.monotonic() + seconds
+        while len(active := self.routers_in_role("active")) != 1:
+            if time.monotonic() > deadline:
+                raise PartError(
+                    f"{len(active)} routers are active after {seconds:.0f} s: see {self.supervisor.logs}."
+                )
+            time.sleep(_ROLE_POLL_SECONDS)
+        return active[0]
+
+    def routers_in_role(self, role: str) -> list[str]:
+        """The responsive routers that are `active` or `standby` now."""
+        return [name for name in self.routers if has_role(self.metrics[name], role)]
+
+    def stop_standbys(self) -> None:
+        """Stop every router but the active one, which then has no handover to wait for when it stops."""
+        if len(self.routers) > 1:
+            for name in set(self.routers).difference(self.routers_in_role("active")):
+                self.supervisor.stop_part(name)
+
     def pid(self, part: str) -> int:
         """The process id of a part: for `router` its JVM, whose child is the job's Python."""
         return self.supervisor.pid(part)
@@ -150,6 +184,12 @@ class Stack:
         """`kill -9` a part's process; the supervisor restarts it. Returns what `wait_restarted` wants."""
         restarts = self.supervisor.restarts(part)
         os.kill(self.pid(part), signal.SIGKILL)
+        return restarts
+
+    def terminate(self, part: str) -> int:
+        """Like `kill`, with SIGTERM to the part and all that it has started."""
+        restarts = self.supervisor.restarts(part)
+        self.supervisor.signal(part, signal.SIGTERM)
         return restarts
 
     def pause(self, part: str) -> None:
@@ -184,6 +224,8 @@ class Stack:
 def _ready_mark(part: str) -> str:
     if part.startswith("spark-worker"):
         return spark_cluster.WORKER_STARTED
+    if part.startswith("router"):
+        return router.STARTED
     if part.startswith("coordinator"):
         return gateway.COORDINATING
     return _READY_MARKS.get(part, _READY_MARK_OF_GATEWAY)
@@ -207,6 +249,8 @@ def embedded_stack(
     """
     if options.edges and not (options.gateways or options.coordinators):
         raise UsageError("Edges need a coordinator: give at least 1 for --gateways or --coordinators.")
+    if options.routers < 1:
+        raise UsageError("Nothing would route messages: give at least 1 for --routers.")
     with locked_data_folder(options.data) as data:
         mqtt = gateway_addresses(
             options.gateways, options.host, options.port, options.websocket_port, options.edges
@@ -223,7 +267,11 @@ def embedded_stack(
         if url := (administered.database if administered else options.database):
             database = {"SLUICEMQ_DATABASE": url}
             options = replace(options, gateway_settings=database | dict(options.gateway_settings))
-        jobs = ["router", *(["sink"] if sinks else []), *(["admin"] if administered else [])]
+        jobs = [
+            *router_names(options.routers),
+            *(["sink"] if sinks else []),
+            *(["admin"] if administered else []),
+        ]
         metrics = MetricsPorts(
             [*(address.node for address in mqtt), *node_ids("coordinator", options.coordinators), *jobs]
         )
@@ -247,7 +295,7 @@ def embedded_stack(
             if sinks:
                 # Last, and not waited for: nobody needs sinks to be quick, and their start takes CPU from all others.
                 launcher.start(sink_part(data, bootstrap, sinks, cluster=cluster))
-            yield Stack(
+            stack = Stack(
                 mqtt,
                 bootstrap,
                 data.path,
@@ -259,6 +307,10 @@ def embedded_stack(
                 stack_kafka.topics,
                 options.kafka,
             )
+            try:
+                yield stack
+            finally:
+                stack.stop_standbys()
 
 
 def _kafka(options: StackOptions, data: DataFolder) -> tuple[KafkaBroker | None, StackKafka]:
@@ -340,11 +392,11 @@ class _Launcher:
 
     def start(self, part: Part) -> None:
         """Start a part that uses Kafka and serves metrics."""
-        self.supervisor.start(self.metrics.observed(self.kafka.attach(part)))
+        self.supervisor.start(self.options.customize(self.metrics.observed(self.kafka.attach(part))))
 
     def start_spark_cluster(self, sinks: Sinks) -> SparkCluster:
         # Each worker could carry everything, so that one is enough while another is down.
-        cores = slots_for(self.partitions) + sinks.slots
+        cores = self.options.routers * slots_for(self.partitions) + sinks.slots
         wheel = build_wheel(self.data.path / "wheel")
         cluster = SparkCluster(self.data.spark, free_ports(1)[0], wheel, self.options.spark_workers, cores)
         self.supervisor.start(cluster.master())
@@ -384,6 +436,10 @@ class _Launcher:
         for address in mqtt:
             supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
         report("Messages go round")
+        for name in router_names(options.routers)[1:]:
+            self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster, name))
+            supervisor.wait_for(name, router.STARTED, router.SECONDS_TO_START)
+            report(f"Standby {name} is ready")
 
     def _start_nodes(self, mqtt: list[MqttAddress], store: str | None, report: Callable[[str], None]) -> None:
         """Edges start last, so that they stop while a coordinator still serves them."""

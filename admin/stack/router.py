@@ -1,11 +1,14 @@
-"""The router as a part of the stack: `spark-submit` of routing/job.py, as in production, from this machine."""
+"""The routers as parts of the stack: `spark-submit` of routing/job.py, as in production, from this machine."""
 
 from __future__ import annotations
 
 import os
 import shutil
 import subprocess
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from admin.errors import AdminError
 from admin.kafka_topics import topic_administration
@@ -20,9 +23,27 @@ from kafkaio import KafkaConnection
 from kafkaio.connection import CONFIG_VARIABLE
 
 STARTED = "ROUTER STARTED"
-"""The mark that the job shows when its query runs."""
+"""The mark that the job prints when it routes or is ready as a standby."""
 SECONDS_TO_START = 180.0
 """It takes about 10 s here; a machine that is busy with a first start of all parts may need several times that."""
+_SCRAPE_SECONDS = 2.0
+
+
+def router_names(count: int) -> list[str]:
+    """The part names and ids of a stack's routers: `router`, `router2`, …."""
+    return ["router", *(f"router{number}" for number in range(2, count + 1))]
+
+
+def has_role(metrics_url: str, role: str) -> bool:
+    """Whether a router's metrics show it as `active` or `standby`; False if it does not answer."""
+    url = urlsplit(metrics_url)
+    try:
+        # Not urllib, which would send a loopback request to the user's HTTP proxy.
+        with closing(HTTPConnection(url.netloc, timeout=_SCRAPE_SECONDS)) as connection:
+            connection.request("GET", url.path)
+            return f"sluicemq_router_{role} 1.0" in connection.getresponse().read().decode().splitlines()
+    except (OSError, HTTPException):
+        return False
 
 
 def router_part(
@@ -31,29 +52,33 @@ def router_part(
     partitions: int,
     job_options: tuple[str, ...] = (),
     cluster: SparkCluster | None = None,
+    name: str = "router",
 ) -> Part:
-    """Describe the router.
+    """Describe a router.
 
     The process that the supervisor knows is the JVM (spark-submit becomes it); the job's Python is its child.
 
     Args:
-        data: Where the checkpoint and the scratch space go.
+        data: Where the caches and the scratch space go.
         kafka: Bootstrap servers.
         partitions: Of `tbmq.msg.all`; the job needs a task slot for each.
         job_options: More options of routing/job.py.
         cluster: Where its tasks run; None: in its own JVM.
+        name: Its part name and router id.
 
     Raises:
         AdminError: PySpark, the job, or its settings are not installed.
     """
-    data.checkpoint.parent.mkdir(parents=True, exist_ok=True)
+    scratch, snapshots = (data.path / name / folder.name for folder in (data.scratch, data.snapshots))
+    scratch.parent.mkdir(parents=True, exist_ok=True)
     # What a run that was killed has left there, Spark never removes.
-    shutil.rmtree(data.scratch, ignore_errors=True)
-    command = _submit(data.scratch, slots_for(partitions), cluster)
+    shutil.rmtree(scratch, ignore_errors=True)
+    command = _submit(scratch, slots_for(partitions), cluster)
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
-    command += ["--snapshot-dir", str(data.snapshots), *job_options]
+    command += ["--snapshot-dir", str(snapshots), *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
-    return Part("router", command, marks=(STARTED,), environment=environment, patience=20.0)
+    environment["SLUICEMQ_ROUTER_ID"] = name
+    return Part(name, command, marks=(STARTED,), environment=environment, patience=20.0)
 
 
 def slots_for(partitions: int) -> int:

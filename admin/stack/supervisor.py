@@ -162,13 +162,20 @@ class Supervisor:
 
     def stop(self) -> None:
         """Stop all parts, the last started first, and the watcher. May be called again."""
-        for supervised in reversed(list(self._parts.values())):
-            supervised.stopping.set()
-            if supervised.process:
-                supervised.process.stop(supervised.part.patience)
-            if supervised.thread:
-                supervised.thread.join()
+        for name in reversed(self.names):
+            self.stop_part(name)
         self._reaper.close()
+
+    def stop_part(self, name: str) -> None:
+        """Stop one part without restarting it. May be called again."""
+        supervised = self._parts[name]
+        supervised.stopping.set()
+        if supervised.thread and not supervised.thread.is_alive():
+            return  # its process id may have been reused
+        if supervised.process:
+            supervised.process.stop(supervised.part.patience)
+        if supervised.thread:
+            supervised.thread.join()
 
     def _keep(self, supervised: Supervised) -> None:
         pause = FIRST_PAUSE

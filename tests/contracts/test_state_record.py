@@ -53,7 +53,7 @@ def test_golden_bytes() -> None:
         b'"outstanding_probes":0,"backlog":5,"routed":[6]},"authentication":{"providers":["basic"],"source":"database","error":null},'
         b'"share_strategies":{"":"round_robin"},"counters":{"publishes":5},"failing":[],'
         b'"unauthenticated_listeners":[],'
-        b'"role":"combined","coordinator":null,"peak_connections":0}'
+        b'"role":"combined","coordinator":null,"peak_connections":0,"spool":null}'
     )
     key, value = state_record.encode(ROUTER)
     assert key == b"router"
@@ -62,7 +62,7 @@ def test_golden_bytes() -> None:
         b'"version":"0.1","trigger":"realtime","rollover_seconds":60.0,"generation":3,'
         b'"generation_started_at_ms":1695000000000,"rollovers":2,"postponed_rollovers":1,"last_rollover_ms":1200,'
         b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11],'
-        b'"failing":[]}'
+        b'"failing":[],"router_id":"","has_stable_id":false,"is_active":true,"takeovers":0}'
     )
 
 
