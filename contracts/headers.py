@@ -32,6 +32,7 @@ ID = "id"
 FILTER = "filter"
 
 PROBE = "probe"
+FENCE = "fence"
 GENERATION = "generation"
 TABLE_PARTITION = "table-partition"
 TABLE_VERSION = "table-version"

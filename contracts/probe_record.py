@@ -3,6 +3,8 @@
 A coordinator writes a probe to each partition of `tbmq.msg.all`. Its key is one that no MQTT topic can have, and each
 reader of the route table emits a row with just that key; so the ordinary join answers it, once per partition of
 `tbmq.client.subscriptions`, onto the downlink of the node named in the probe's headers.
+
+A fence has the same key and gets no answer. It names the table versions that the records after it rely on.
 """
 
 from __future__ import annotations
@@ -45,6 +47,11 @@ class ProbeAnswer:
 def encode_headers(node: str, sequence: int) -> h.Headers:
     """Headers of a probe; its value is empty."""
     return [(h.NODE, node.encode()), (h.PROBE, str(sequence).encode())]
+
+
+def encode_fence_headers(versions: Iterable[int]) -> h.Headers:
+    """Headers of a fence: the lowest version that may pass, for each partition of `tbmq.client.subscriptions`."""
+    return [(h.FENCE, ",".join(map(str, versions)).encode())]
 
 
 def encode_persisted_headers(partitions: int) -> h.Headers:

@@ -5,6 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+FENCED = "the route table is older than the fence at"
+"""Followed by the fence's partition and offset."""
+
+_FENCED = re.compile(rf"{FENCED} \d+:\d+")
 _MISSING_TOPIC = re.compile(r"Topic (\S+) not present in metadata after")
 _EXPIRED = re.compile(r"Expiring \d+ record\(s\) for (\S+)-\d+:")
 _TOO_LARGE = re.compile(r"RecordTooLargeException|RecordBatchTooLargeException")
@@ -48,6 +52,11 @@ class Failure:
     def is_too_large(self) -> bool:
         """Whether a record was too large for Kafka."""
         return _TOO_LARGE.search(self.text) is not None
+
+    @property
+    def is_fenced(self) -> bool:
+        """Whether the query stopped at a fence. A new plan passes it."""
+        return _FENCED.search(self.text) is not None
 
     @property
     def summary(self) -> str:

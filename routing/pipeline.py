@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 
 from pyspark.sql import DataFrame
@@ -45,6 +45,7 @@ def route(
     hooks: Hooking | None = None,
     backlog: Backlog | None = None,
     limits: SizeLimits = DEFAULT_LIMITS,
+    fences_from: Mapping[int, int] | None = None,
 ) -> DataFrame:
     """Route messages to the nodes and persistent clients that want them.
 
@@ -59,6 +60,8 @@ def route(
         hooks: A user's own transformations and rules; with None the plan has no trace of them.
         backlog: Limits older messages to the Kafka topics that lack them.
         limits: Larger records are dropped.
+        fences_from: The end offsets of `tbmq.msg.all`, read before `shapes` and `routes`. The query fails at a later
+            fence that requires a newer table, so it must not start after these offsets. None ignores all fences.
 
     Returns:
         topic, key, value, headers: what Spark's Kafka sink takes. One row for each (message, filter, target) whose kind
@@ -67,13 +70,13 @@ def route(
     if hooks is None:
         candidates = explode_candidates(read_publishes(publishes, exact_guard, limit=limits.routed), shapes)
         return address_records(
-            join_routes(candidates, routes), topics, generation, quarantine, backlog=backlog
+            join_routes(candidates, routes, (), fences_from), topics, generation, quarantine, backlog=backlog
         )
     hooked = hooks.publishes(publishes, exact_guard)
     if limits.routed < LARGEST_RECORD_BYTES:  # hooks apply only that limit
         hooked = hooked.where(has_room(exact_guard, limits.routed))
     candidates = explode_candidates(hooked, shapes)
-    targets = join_routes(candidates, routes, hooks.kafka_topics)
+    targets = join_routes(candidates, routes, hooks.kafka_topics, fences_from)
     records = address_records(
         targets, topics, generation, quarantine, hooks.makes_more, hooks.kafka_topics, backlog
     )

@@ -9,6 +9,7 @@ from functools import partial
 
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
+from coordinator.publishing.pruning import Pruning
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message
@@ -39,6 +40,7 @@ class Probing:
         self._topic, self._partitions, self._node = topic, source_partitions, node
         self._appender = appender
         self._routes = routes
+        self._pruning = Pruning(topic, source_partitions, appender, routes)
         self._view = view
         self._interval = interval
         self._on_first_answer = on_first_answer
@@ -69,8 +71,7 @@ class Probing:
         if self._view.latency is not None:
             for listener in self._latency_listeners:
                 listener(self._view.latency)
-        for partition in self._routes.partitions:
-            self._routes.prune(partition, self._view.version(partition))
+        self._pruning.request(self._view.versions)
         if self._view.completed == 1:
             self._on_first_answer()
 

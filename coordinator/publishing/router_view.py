@@ -17,7 +17,7 @@ _RETIRE_SECONDS = 5.0  # two running generations can find a new partition leader
 
 
 class RouterView:
-    """The route table's version that every task of the router is proven to use."""
+    """The route table's version that every responsive task of the router is proven to use."""
 
     def __init__(self, source_partitions: int, table_partitions: int) -> None:
         self._sources = range(source_partitions)
@@ -118,7 +118,7 @@ class RouterView:
         )
 
     def _retire(self, answering: Container[int], now: float) -> None:
-        """Forget generations that have stopped. One that only answers later still needs its pending routes (I2)."""
+        """Forget silent generations. Safety does not depend on the delay: it spares a slow one from being fenced."""
         for generation, silent_since in list(self._generations.items()):
             if generation in answering:
                 continue

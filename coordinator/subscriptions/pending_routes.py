@@ -46,11 +46,6 @@ class PendingRoutes:
     def __len__(self) -> int:
         return sum(len(nodes) for kinds in self._targets.values() for nodes in kinds.values())
 
-    @property
-    def partitions(self) -> list[int]:
-        """Partitions that routes are kept for."""
-        return [partition for partition, rows in self._by_age.items() if rows]
-
     def add(self, partition: int, offset: int, filter: str, node: str, kind: str = NODE) -> None:
         """Keep a route read at this position; within a partition offsets do not descend.
 
@@ -76,6 +71,11 @@ class PendingRoutes:
             for kind, node in ((DEVICE, client_id), (APP, application_suffix(client_id))):
                 if node in targets.get(kind, ()):
                     self._drop(filter, kind, node)
+
+    def prunable(self, partition: int, version: int) -> int:
+        """`version`, limited to the routes read so far; 0 if it would prune nothing."""
+        rows = self._by_age.get(partition)
+        return min(version, rows[-1][0] + 1) if rows and rows[0][0] < version else 0
 
     def prune(self, partition: int, version: int) -> None:
         """Forget what the router's table holds: the partition's routes before this offset."""

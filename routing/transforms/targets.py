@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
 from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
+from routing.columns.fences import check_fence
 from routing.columns.headers import is_acknowledged, probing_node
 
 _TABLE_COLUMNS = ("kind", "table_partition", "table_version")
 
 
-def join_routes(candidates: DataFrame, routes: DataFrame, kafka_topics: Collection[str] = ()) -> DataFrame:
+def join_routes(
+    candidates: DataFrame,
+    routes: DataFrame,
+    kafka_topics: Collection[str] = (),
+    fences_from: Mapping[int, int] | None = None,
+) -> DataFrame:
     """Add route_key, hit_kind, node, headers → node, kind, table_partition, table_version; drop what has no target.
 
     One row in; out come one for each route with that key that takes the message at its QoS, or the row itself where it
@@ -25,6 +31,7 @@ def join_routes(candidates: DataFrame, routes: DataFrame, kafka_topics: Collecti
         candidates: As `explode_candidates` gives them.
         routes: The route table (contracts.route_table); read at the start of each batch, so it must fit each executor.
         kafka_topics: Those of the user's that rules write to.
+        fences_from: As in `check_fence`; None ignores fences.
     """
     table = routes.select(
         "route_key", F.col("node").alias("table_node"), F.col("kind").alias("table_kind"), *_TABLE_COLUMNS[1:]
@@ -40,11 +47,12 @@ def join_routes(candidates: DataFrame, routes: DataFrame, kafka_topics: Collecti
     if kafka_topics:
         # Whoever writes to `tbmq.msg.all` may put any hit there; only what a rule names is written to.
         is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
-    return (
-        candidates.join(F.broadcast(table), on="route_key", how="left_outer")
-        .select(*kept, node.alias("node"), kind.alias("kind"), *_TABLE_COLUMNS[1:])
-        .where(F.col("node").isNotNull() & is_taken)
+    joined = candidates.join(F.broadcast(table), on="route_key", how="left_outer").select(
+        *kept, node.alias("node"), kind.alias("kind"), *_TABLE_COLUMNS[1:]
     )
+    if fences_from is not None:
+        joined = joined.where(check_fence(fences_from))  # first, because a fence has no node
+    return joined.where(F.col("node").isNotNull() & is_taken)
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:

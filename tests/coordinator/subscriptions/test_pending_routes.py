@@ -82,7 +82,7 @@ def test_pruning_everything_leaves_nothing_behind() -> None:
     for offset in range(100):
         fresh.add(0, offset, f"a/{offset % 7}/+", "gw1")
     fresh.prune(0, 100)
-    assert (len(fresh), fresh.partitions, fresh.match("a/1/x", 1)) == (0, [], [])
+    assert (len(fresh), fresh.prunable(0, 100), fresh.match("a/1/x", 1)) == (0, 0, [])
     assert fresh.__dict__ == PendingRoutes().__dict__ | {"_by_age": fresh.__dict__["_by_age"]}
 
 
