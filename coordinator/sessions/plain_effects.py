@@ -1,7 +1,7 @@
-"""Writes an owner's effects that are not transactional: subscription records and `cleared` events.
+"""Writes an owner's effects that are not transactional: subscription records.
 
 They are durable before the transaction commits. A crash in between repeats them, which is harmless; the reverse order
-could leave routes and messages without a session.
+could leave routes without a session.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from contracts import subscription_record
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.session_subscriptions import record_of
 from contracts.shared_record import is_group
-from coordinator.sessions.effects import Clear, Effect, Subscribe, Unsubscribe
+from coordinator.sessions.effects import Effect, Subscribe, Unsubscribe
 from kafkaio import Kafka, KafkaError, Message
 from kafkaio.producing import BatchWriter
 
@@ -26,7 +26,7 @@ class PlainEffects:
     def __init__(self, kafka: Kafka, topics: KafkaTopics, subscription_partitions: int) -> None:
         self._topics, self._partitions = topics, subscription_partitions
         self._writer = BatchWriter(kafka)
-        self._writer.connect([topics.subscriptions, topics.persisted])
+        self._writer.connect([topics.subscriptions])
 
     def write(self, effects: Iterable[Effect]) -> None:
         """Write those of the effects that are plain, and wait until they are durable.
@@ -34,7 +34,7 @@ class PlainEffects:
         Raises:
             KafkaException, KafkaNotReadyError: Kafka did not acknowledge them in time.
         """
-        wanted = [effect for effect in effects if isinstance(effect, Unsubscribe | Subscribe | Clear)]
+        wanted = [effect for effect in effects if isinstance(effect, Unsubscribe | Subscribe)]
         if not wanted:
             return
         with self._writer.batch() as produce:
@@ -45,12 +45,7 @@ class PlainEffects:
         """Disconnect."""
         self._writer.close()
 
-    def _produce(self, produce: Callable[..., None], effect: Unsubscribe | Subscribe | Clear) -> None:
-        if isinstance(effect, Clear):
-            # contracts.persisted_record: an event, not a message; all below its offset is void.
-            topic, key, headers = self._topics.persisted, effect.client_id.encode(), [("event", b"cleared")]
-            produce(topic, b"", key, headers=headers, on_delivery=_log_rejection)
-            return
+    def _produce(self, produce: Callable[..., None], effect: Unsubscribe | Subscribe) -> None:
         value = None
         if isinstance(effect, Subscribe):
             is_online = not is_group(effect.subscription.filter)  # only group members can be offline

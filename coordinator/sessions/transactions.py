@@ -21,6 +21,7 @@ from coordinator.node_topics import node_topic
 from coordinator.sessions.answers import parts_of
 from coordinator.sessions.effects import (
     Answer,
+    Clear,
     Disconnect,
     Effect,
     PublishWill,
@@ -104,16 +105,20 @@ class Transactions:
     ) -> None:
         for message in messages:
             transaction.produce(self._topics.shares, message.value, message.filter.encode(), message.headers)
+        self._clear(transaction, release.client_id)
+
+    def _clear(self, transaction: Transaction, client_id: str) -> None:
+        """Outside the transaction, a stalled owner's event could discard the queue of a later session (I6)."""
         value, headers = persisted_record.encode_event(EventKind.CLEARED)
-        transaction.produce(
-            self._topics.persisted, value, persisted_record.encode_key(release.client_id), headers
-        )
+        transaction.produce(self._topics.persisted, value, persisted_record.encode_key(client_id), headers)
 
     def _store(self, transaction: Transaction, partition: int, effect: Effect) -> None:
         if isinstance(effect, Store):
             value = None if effect.record is None else session_record.encode(effect.record)
             headers = session_record.headers_of(effect.record)
             transaction.produce(self._topics.sessions, value, effect.key, headers, partition)
+        elif isinstance(effect, Clear):
+            self._clear(transaction, effect.client_id)
         elif isinstance(effect, StoreRemoval):
             value = None if effect.due_at_ms is None else removal_record.encode(effect.due_at_ms)
             key = effect.client_id.encode()

@@ -7,19 +7,21 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import KafkaException, TopicPartition
 
 from contracts import command_answer, session_event, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.kafka_topics import KafkaTopics, subscription_partition
+from contracts.partitioner import partition_of
 from contracts.session_census import Census
 from contracts.session_event import Subscription
-from coordinator.sessions.effects import Answer, Effect, Reply, Subscribe
+from coordinator.sessions.effects import Answer, Clear, Effect, Reply, Subscribe
 from coordinator.sessions.transactions import Transactions
 from kafkaio import destinations
 from kafkaio.clients import new_admin, new_consumer
 from kafkaio.destinations import Destinations
 from kafkaio.groups.role import GroupBatch
+from kafkaio.offsets import Offsets
 from kafkaio.transactions import fencing_producer
 from tests.kafkaio.mock_cluster import MockCluster
 
@@ -91,3 +93,17 @@ def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commi
     assert read(brokers.bootstrap, healthy, 0)[0] == b"served"
     brokers.elect(offline, 2)
     assert read(brokers.bootstrap, offline, 0)[0] == b"late"
+
+
+def test_a_replaced_owner_clears_no_queue(brokers, commit, monkeypatch):
+    def written():
+        with Offsets(brokers.bootstrap, committed=False) as offsets:
+            return sum(offsets.end(TOPICS.persisted, number) for number in range(4))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(GroupBatch, "transaction", Mock(side_effect=KafkaException("fenced")))
+        with pytest.raises(KafkaException):
+            commit([Clear("id")])
+    assert not written()
+    commit([Clear("id")])
+    assert read(brokers.bootstrap, TOPICS.persisted, partition_of(b"id", 4)) == (b"id", b"")
