@@ -28,6 +28,7 @@ class Logs:
             Log.SESSION_EVENTS: topics.session_requests,
             Log.SUBSCRIPTIONS: topics.subscriptions,
             Log.ACKNOWLEDGEMENTS: topics.persisted,
+            Log.DISCARDS: topics.persisted,
             Log.RETURNED_SHARES: topics.shares,
             Log.COMMAND_ANSWERS: topics.command_answers,
             Log.STATES: topics.states,

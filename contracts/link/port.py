@@ -24,6 +24,8 @@ class Log(StrEnum):
     SESSION_EVENTS = "session"
     SUBSCRIPTIONS = "subscription"
     ACKNOWLEDGEMENTS = "acknowledgement"
+    DISCARDS = "discard"
+    """`acked` events for messages that the edge dropped. Always fenced: another connection may want those."""
     RETURNED_SHARES = "returned"
     COMMAND_ANSWERS = "command-answer"
     STATES = "state"

@@ -152,7 +152,7 @@ def _checked(record: LogRecord, node: str) -> LogRecord:
         case Log.SUBSCRIPTIONS:
             validate_filter(subscription_record.decode_key(key)[1])
             author = node if value is None else subscription_record.decode(key, value).node
-        case Log.ACKNOWLEDGEMENTS:
+        case Log.ACKNOWLEDGEMENTS | Log.DISCARDS:
             found = persisted_record.decode(0, key, value, headers)
             if (
                 not isinstance(found, persisted_record.Event)

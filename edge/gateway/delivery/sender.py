@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
+from functools import partial
 
 from contracts import publish_record
 from contracts.errors import RecordError
@@ -55,6 +57,11 @@ class Sender:
         self._find = find
         self._resumption = resumption
         self._newest = Newest()
+        self.reserved: set[int] = set()
+        """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
+        release a later message with the same id before resending it (I5)."""
+        self._is_waiting = False
+        self._uncertain_sent = 0
         self._loop = asyncio.get_running_loop()
 
     @property
@@ -64,30 +71,49 @@ class Sender:
 
     def can_send(self, offset: int) -> bool:
         """Whether the window has room and this offset's packet id is free."""
-        return self.connection.core.can_deliver_as(packet_id(offset))
+        number = packet_id(offset)
+        self._is_waiting = number in self.reserved
+        return not self._is_waiting and self.connection.core.can_deliver_as(number)
+
+    def completion(self, packet_id: int, pump: Callable[[], None]) -> Callable[[], None] | None:
+        """What to call when the end of a delivery is durable; None if its packet id is already free."""
+        return partial(self._free, packet_id, pump) if packet_id in self.reserved else None
 
     def release(self, offset: int) -> None:
         """Send PUBREL for a PUBREC of an earlier connection; check `can_send` first."""
+        self.reserved.add(packet_id(offset))
         self.connection.core.resume_release(packet_id(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
-    def send_pubrel(self, packet_id: int) -> None:
-        """Send PUBREL, once the PUBREC is durable (I5)."""
+    def reception(self, packet_id: int) -> Callable[[], None]:
+        """Handle PUBREC; returns what to call when it is durable, which sends PUBREL (I5)."""
+        self.reserved.add(packet_id)
+        return partial(self._send_pubrel, packet_id)
+
+    def _free(self, packet_id: int, pump: Callable[[], None]) -> None:
+        self.reserved.discard(packet_id)
+        if self._is_waiting:
+            pump()
+
+    def _send_pubrel(self, packet_id: int) -> None:
         self.connection.core.release_delivery(packet_id)
         self.connection.changed()
 
-    def send(self, message: Message, *, dup: bool, was_sent: bool = False) -> bool:
+    def send(
+        self, message: Message, *, dup: bool, was_sent: bool = False, is_uncertain: bool = False
+    ) -> bool:
         """Send a message; check `can_send` first.
 
         Args:
             message: The message.
             dup: Whether it may have been sent before.
             was_sent: Whether it certainly was. It is then resent even if the client has unsubscribed [MQTT-3.10.4-3].
+            is_uncertain: Whether it was queued before this connection, and it is unknown what was sent then.
 
         Returns:
             False if it was dropped, so that no acknowledgement will follow.
         """
         try:
-            outcome = self._try_to_send(message, dup, was_sent)
+            outcome = self._try_to_send(message, dup, was_sent, is_uncertain)
         except (RecordError, LocalProtocolError) as error:  # the latter: it cannot be encoded
             self._counters.poison_records += 1
             source = f"{message.source_partition}:{message.source_offset}"
@@ -110,7 +136,9 @@ class Sender:
             self._counters.dropped_expired += 1
         return False
 
-    def _try_to_send(self, message: Message, dup: bool, was_sent: bool) -> DeliveryOutcome | None:
+    def _try_to_send(
+        self, message: Message, dup: bool, was_sent: bool, is_uncertain: bool
+    ) -> DeliveryOutcome | None:
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         topic = None if is_copy(message.source_partition) else message.topic
         matching = self._find(topic, message.filter)
@@ -132,6 +160,11 @@ class Sender:
         qos = min(record.qos, found.subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
             return None  # the basic downlink delivers it
+        if is_uncertain and qos == 2 and self._uncertain_sent < self.window:
+            # Any number of lost PUBACKs can precede an open exchange. If it were dropped, the client would keep its
+            # packet id and ignore the next message with that id.
+            self._uncertain_sent += 1
+            dup = True
         if not (dup or was_sent) and self._newest.is_behind(message, matching, retain=record.retain):
             return None
         now = self._loop.time()

@@ -11,7 +11,7 @@ from contracts import persisted_record
 from contracts.attachment_record import AttachmentRecord
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
-from contracts.link.port import Result
+from contracts.link.port import Log, Result
 from contracts.persisted_log import PartitionFold, Position, Repeats
 from coordinator.forwarding.cursor import Cursor, decode_record
 from coordinator.forwarding.outlets import Outlets
@@ -124,7 +124,7 @@ class Edge:
     """An edge with one client, and its coordinator's relay."""
 
     def __init__(self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False):
-        self.world, self.result = world, Result()
+        self.world, self.result, self.fenced_logs = world, Result(), set(Log)
         self.local, self.marks, self.counters = LocalSubscriptions(), DeduplicationOffsets(), Counters()
         services = world.services if is_local else Services()
         forwarder = SimpleNamespace(partition=lambda _: world.forwarders[-1], on_assigned=lambda _: None)
@@ -148,9 +148,10 @@ class Edge:
         appended, self.link.appended = self.link.appended, []
         for record in appended:
             assert record.connection_id == PlayedConnection.id
-            if self.result.error is None:
+            result = self.result if record.log in self.fenced_logs else Result()
+            if result.error is None:
                 self.world.append(record.key, record.value, record.headers)
-            record.done(self.result)
+            record.done(result)
 
     def change_coordinator(self):
         services = Services()

@@ -7,7 +7,7 @@ import pytest
 
 from contracts.link import messages
 from contracts.link.forwarding import Frame, StreamRequest
-from contracts.link.port import FENCED
+from contracts.link.port import FENCED, Log
 from contracts.persisted_record import EventKind, Message, packet_id
 from coordinator.forwarding.partition import STREAM_TIMEOUT
 from edge.gateway.subscriptions.local import Subscription
@@ -212,6 +212,17 @@ async def test_no_pubrel_on_a_fenced_connection(world, edge):
     edge.acknowledge(await edge.next())
     assert await edge.next() == []
     assert await edge.disconnect() == [0]
+
+
+async def test_a_superseded_connection_cannot_drop_a_message(world, edge):
+    await edge.connect()
+    edge.result, edge.fenced_logs = FENCED, {Log.DISCARDS}  # as on a combined gateway
+    edge.local.add(edge.client, "a", Subscription(0))
+    expected = world.route(3)
+    assert await edge.drain() == []
+    current = Edge(world, "gw2")
+    await current.connect()
+    assert await current.drain() == expected
 
 
 async def test_invalid_input_is_skipped(world, edge):

@@ -110,6 +110,7 @@ class Applications(Feeds[ApplicationFeed]):
             log.warning(
                 "%s was recreated or truncated; reading it from the start", topic, extra={"client": client_id}
             )
-        initial = Progress(end if progress is None else 0)  # a new session skips an earlier one's records
+        # A new session skips an earlier one's records. An old one still drops a resumed router's duplicates.
+        initial = Progress(end) if progress is None else Progress(0, progress.marks)
         self._events.send(client_id, ApplicationProgress(granted.connection, initial))
         return Start(initial, end)

@@ -10,7 +10,6 @@ import logging
 from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from functools import partial
 
 from contracts import probe_record
 from contracts.application_progress import Progress
@@ -161,7 +160,10 @@ class ApplicationFeed:
             message = self._unsent.popleft()
             self._bytes -= len(message.value)
             dup = message.offset in self._sent_before
-            if self._sender.send(message, dup=dup, was_sent=dup and not self._is_guessed):
+            is_uncertain = self._is_guessed and message.offset < self._replay_end
+            if self._sender.send(
+                message, dup=dup, was_sent=dup and not self._is_guessed, is_uncertain=is_uncertain
+            ):
                 self._in_flight.add(message.offset)
             else:
                 self._done(message.offset)
@@ -207,7 +209,7 @@ class ApplicationFeed:
         """Handle PUBACK, PUBCOMP or a negative PUBREC."""
         offset = event.message.tag
         if isinstance(offset, int):
-            self._done(offset)
+            self._done(offset, self._sender.completion(event.packet_id, self.pump))
             self.pump()
 
     def received(self, event: DeliveryReceived) -> None:
@@ -218,10 +220,10 @@ class ApplicationFeed:
         self._in_flight.discard(offset)
         self._sent_before.discard(offset)
         self.reading.received(offset)
-        self._reporting.note(self, partial(self._sender.send_pubrel, event.packet_id))
+        self._reporting.note(self, self._sender.reception(event.packet_id))
 
-    def _done(self, offset: int) -> None:
+    def _done(self, offset: int, durable: Callable[[], None] | None = None) -> None:
         self._in_flight.discard(offset)
         self._sent_before.discard(offset)
         self.reading.done(offset)
-        self._reporting.gather(self)
+        self._reporting.gather(self, durable)

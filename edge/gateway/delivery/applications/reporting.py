@@ -35,11 +35,14 @@ class Reporting:
         self._send = send
         self._loop = asyncio.get_running_loop()
         self._completed: dict[Reported, int] = {}
+        self._on_completed: dict[Reported, list[Callable[[], None]]] = {}
         self._received: dict[Reported, list[Callable[[], None]]] = {}
         self._timer: asyncio.TimerHandle | None = None
 
-    def gather(self, feed: Reported) -> None:
-        """A message is complete."""
+    def gather(self, feed: Reported, durable: Callable[[], None] | None = None) -> None:
+        """A message is complete; `durable` is called when that is written."""
+        if durable is not None:
+            self._on_completed.setdefault(feed, []).append(durable)
         count = self._completed.get(feed, 0) + 1
         self._completed[feed] = count
         if count >= AT_MOST:
@@ -71,7 +74,7 @@ class Reporting:
 
     def _report(self, feed: Reported) -> None:
         self._completed.pop(feed, None)
-        waiting = self._received.pop(feed, ())
+        waiting = [*self._received.pop(feed, ()), *self._on_completed.pop(feed, ())]
         progress = ApplicationProgress(feed.connection_id, feed.reading.progress())
 
         def durable(result: Result) -> None:

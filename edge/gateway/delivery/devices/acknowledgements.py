@@ -11,6 +11,8 @@ from contracts.persisted_record import EventKind
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 
+_Batch = dict[Connection, list[tuple[int, Callable[[], None] | None]]]
+
 
 class Acknowledgements:
     """If a record is lost, rejected or fenced, the client's next connection repeats that step."""
@@ -18,14 +20,20 @@ class Acknowledgements:
     def __init__(self, link: Link) -> None:
         self._link = link
         self._loop = asyncio.get_running_loop()
-        self._acked: dict[Connection, list[int]] = {}
-        self._received: dict[Connection, list[tuple[int, Callable[[], None]]]] = {}
+        self._received: _Batch = {}
+        self._acked: _Batch = {}
+        self._discarded: _Batch = {}
         self._is_due = False
         self._pending = PendingRecords()
 
-    def acked(self, connection: Connection, offset: int) -> None:
-        """A message was acknowledged or dropped."""
-        self._acked.setdefault(connection, []).append(offset)
+    def acked(self, connection: Connection, offset: int, durable: Callable[[], None] | None = None) -> None:
+        """The client acknowledged a message. That stays true however late it is written."""
+        self._acked.setdefault(connection, []).append((offset, durable))
+        self._flush_soon(connection)
+
+    def discarded(self, connection: Connection, offset: int) -> None:
+        """A message was dropped, which only the session's current connection may decide (I6)."""
+        self._discarded.setdefault(connection, []).append((offset, None))
         self._flush_soon(connection)
 
     def received(self, connection: Connection, offset: int, durable: Callable[[], None]) -> None:
@@ -45,26 +53,29 @@ class Acknowledgements:
 
     def _flush(self) -> None:
         self._is_due = False
-        received, self._received = self._received, {}
-        acked, self._acked = self._acked, {}
-        for connection, entries in received.items():
-            self._append(connection, EventKind.RECEIVED, *zip(*entries, strict=True))
-        for connection, offsets in acked.items():
-            self._append(connection, EventKind.ACKED, offsets, ())
+        for log, kind, batch in (
+            (Log.ACKNOWLEDGEMENTS, EventKind.RECEIVED, self._received),
+            (Log.ACKNOWLEDGEMENTS, EventKind.ACKED, self._acked),
+            (Log.DISCARDS, EventKind.ACKED, self._discarded),
+        ):
+            for connection, entries in batch.items():
+                self._append(log, connection, kind, *zip(*entries, strict=True))
+            batch.clear()
 
     def _append(
         self,
+        log: Log,
         connection: Connection,
         kind: EventKind,
         offsets: Collection[int],
-        callbacks: Iterable[Callable[[], None]],
+        callbacks: Iterable[Callable[[], None] | None],
     ) -> None:
         def done(result: Result) -> None:
             if result.error is None:
-                for callback in callbacks:
+                for callback in filter(None, callbacks):
                     callback()
             self._pending.done(connection.client_id, len(offsets))
 
         key = persisted_record.encode_key(connection.client_id)
         value, headers = persisted_record.encode_event(kind, offsets)
-        self._link.append(Log.ACKNOWLEDGEMENTS, key, value, headers, done, connection_id=connection.id)
+        self._link.append(log, key, value, headers, done, connection_id=connection.id)

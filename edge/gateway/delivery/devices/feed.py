@@ -6,9 +6,9 @@ Nothing is queued in the MQTT core: a message stays in the buffer until the wind
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from functools import partial
 from itertools import islice
 
+from contracts.persisted_record import packet_id
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.sender import Sender
@@ -30,7 +30,9 @@ class Feed:
         self._sender, self._connection, self._buffer = sender, sender.connection, buffer
         self._acknowledgements, self._replenish = acknowledgements, replenish
         self._sent_before = set(sent or ())
+        self._last_sent_as = {packet_id(at): at for at in sorted(self._sent_before)}
         self._maybe_sent = sender.window if sent is None else 0
+        self._is_sent_unknown = sent is None
         self._releases = buffer.releases
 
     def pump(self) -> None:
@@ -39,15 +41,17 @@ class Feed:
         if backlog is None:
             return
         while self._releases and sender.can_send(self._releases[0]):
-            sender.release(self._releases.popleft())
+            self._release(self._releases.popleft())
         while unsent and not self._releases and sender.can_send(unsent[0].offset):
             message = unsent.popleft()
             dup = was_sent = message.offset in self._sent_before
-            if self._maybe_sent and message.offset <= backlog.last_offset:
+            is_uncertain = self._is_sent_unknown and message.offset <= backlog.last_offset
+            if is_uncertain and self._maybe_sent:
                 self._maybe_sent -= 1
                 dup = True
-            if not sender.send(message, dup=dup, was_sent=was_sent):
-                self._settle(message.offset)
+            if not sender.send(message, dup=dup, was_sent=was_sent, is_uncertain=is_uncertain):
+                self._buffer.free(message.offset)
+                self._acknowledgements.discarded(self._connection, message.offset)
         self._replenish(self._buffer)
         self._connection.changed()
 
@@ -62,22 +66,30 @@ class Feed:
             return None
         sent = buffer.sizes.keys() - unsent
         sent.update(at for at in self._sent_before if at in buffer.sizes or at in outstanding)
-        sent.update(at for at in islice(unsent, self._maybe_sent) if at <= buffer.backlog.last_offset)
+        # `_release` relies on this: a message that still waits for its packet id is never listed.
+        taken = self._sender.reserved | {packet_id(at) for at in (*sent, *self._releases)}
+        for at in islice(unsent, self._maybe_sent):
+            if at <= buffer.backlog.last_offset and packet_id(at) not in taken:
+                sent.add(at)
+                taken.add(packet_id(at))
         return sorted(sent)
 
     def completed(self, event: DeliveryCompleted) -> None:
         """Handle PUBACK, PUBCOMP or a negative PUBREC."""
         if isinstance(offset := event.message.tag, int):
-            self._settle(offset)
+            self._buffer.free(offset)
+            durable = self._sender.completion(event.packet_id, self.pump)
+            self._acknowledgements.acked(self._connection, offset, durable)
             self.pump()
 
     def received(self, event: DeliveryReceived) -> None:
         """Log PUBREC, then send PUBREL (I5)."""
         if isinstance(offset := event.message.tag, int):
-            self._acknowledgements.received(
-                self._connection, offset, partial(self._sender.send_pubrel, event.packet_id)
-            )
+            self._acknowledgements.received(self._connection, offset, self._sender.reception(event.packet_id))
 
-    def _settle(self, offset: int) -> None:
-        self._buffer.free(offset)
-        self._acknowledgements.acked(self._connection, offset)
+    def _release(self, offset: int) -> None:
+        if self._last_sent_as.get(packet_id(offset), -1) > offset:
+            # Its packet id was reused, so it is complete: a stalled node logged the PUBREC after the PUBCOMP.
+            self._acknowledgements.acked(self._connection, offset)
+        else:
+            self._sender.release(offset)

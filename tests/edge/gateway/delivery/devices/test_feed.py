@@ -27,8 +27,13 @@ class PlayedAcknowledgements:
     def __init__(self) -> None:
         self.done: list[int] = []
         self.noted: list[tuple[int, Callable[[], None]]] = []
+        self.completions = []
 
-    def acked(self, connection, offset: int) -> None:
+    def acked(self, connection, offset, durable=None):
+        self.discarded(connection, offset)
+        self.completions.append(durable)
+
+    def discarded(self, connection, offset):
         assert connection.client_id == "c"
         self.done.append(offset)
 
