@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 
 from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, LeaseRenewed
+from contracts.wall_clock import epoch_ms
 from coordinator.config import CoordinatorConfig
 from coordinator.context import CoordinatorContext
 from coordinator.delayed.service import DelayedService
@@ -148,4 +149,4 @@ class Coordinator:
 
     def _describe(self, peer: Peer, _: DescribeCluster, answer: Answer) -> None:
         is_taken = peer.node in (self.sessions.liveness.members or ())
-        answer(ClusterInfo(self.forwarding.has_store, self.context.max_packet_size, is_taken))
+        answer(ClusterInfo(self.forwarding.has_store, self.context.max_packet_size, is_taken, epoch_ms()))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
@@ -61,6 +62,14 @@ def gateway(
             " it needs a coordinator or a combined gateway in the cluster.",
         ),
     ] = "combined",
+    spool: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR",
+            help="Store publishes here, and keep accepting clients while Kafka is unreachable. Needs `--role edge`.",
+            show_default="none, or SLUICEMQ_SPOOL",
+        ),
+    ] = None,
 ) -> None:
     """Run one gateway until SIGTERM or Ctrl-C.
 
@@ -79,6 +88,8 @@ def gateway(
 
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     given = node_flags(node, kafka, kafka_config, topic_prefix, telemetry) | {"role": role}
+    if spool is not None:
+        given["spool"] = spool
     if listen is not None:
         given["host"], given["port"] = parse_address(listen)
         given["tcp_enabled"] = True

@@ -7,9 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from configuration.model import Env, Section
-from configuration.values import (
-    ANY_BASE,
-)
+from configuration.values import ANY_BASE, OptionalPath
 
 
 class EdgeSection(Section):
@@ -21,6 +19,12 @@ class EdgeSection(Section):
     """`combined` runs a coordinator in the same process; `edge` only terminates MQTT."""
     lease: Annotated[float, Field(ge=1, le=86_400), Env("SLUICEMQ_LEASE_SEC")] = 60.0
     """Seconds that an edge may be unreachable before its clients count as disconnected."""
+    spool: OptionalPath = None
+    """Directory in which an edge stores publishes, so that it keeps accepting them while Kafka is unreachable."""
+    spool_max_bytes: Annotated[int, Field(ge=65_536)] = 1 << 30
+    """Size of the spool at which acknowledgements stop."""
+    spool_qos2: bool = False
+    """Also spool QoS 2 of persistent sessions. Exactly once only if those clients use no other node."""
     application_clients: str | None = None
     """Regular expression for the whole id of APPLICATION clients. Use the same on all gateways."""
     application_id_validation: Annotated[bool, Env("TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION")] = True

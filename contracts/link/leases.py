@@ -42,6 +42,8 @@ class ClusterInfo(Event, frozen=True):
     """The largest packet that the cluster's topics allow."""
     is_node_id_taken: bool
     """Whether a gateway or coordinator has the edge's node id."""
+    now_ms: int = 0
+    """The coordinator's clock."""
 
 
 class DescribeCluster(Query[ClusterInfo], frozen=True):

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from functools import cached_property
+from typing import Self
 
-from pydantic import field_validator
+from pydantic import field_validator, model_validator
 
 from configuration.node import NodeSettings
 from configuration.sections.authentication import AuthSection
@@ -35,6 +36,12 @@ class GatewayConfig(
                 f"{expression!r} is no regular expression ({error}): write one, such as app-.*"
             ) from None
         return expression or None
+
+    @model_validator(mode="after")
+    def _only_an_edge_spools(self) -> Self:
+        if self.spool is not None and self.role != "edge":
+            raise ValueError("only an edge can spool: add --role edge, or remove --spool (SLUICEMQ_SPOOL)")
+        return self
 
     @property
     def ignored_settings(self) -> list[str]:
