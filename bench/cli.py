@@ -46,7 +46,7 @@ def bench(
     console = Console(width=None if sys.stdout.isatty() else 140)
     if list_names:
         for name, measure in BENCHES.items():
-            console.print(f"{name:16} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
+            console.print(f"{name:22} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
     if unknown := [name for name in only or () if name not in BENCHES]:
         raise typer.BadParameter(f"{unknown[0]} is no bench: choose from {', '.join(BENCHES)}")

@@ -67,6 +67,16 @@ def tree(pid: int) -> list[int]:
     return [pid, *(child.pid for child in root.children(recursive=True))]
 
 
+def tree_cpu_seconds(pid: int) -> float:
+    """CPU seconds that a process and its descendants have used, including those that have ended."""
+    seconds = 0.0
+    for member in tree(pid):
+        with suppress(psutil.NoSuchProcess):
+            times = psutil.Process(member).cpu_times()
+            seconds += times.user + times.system + times.children_user + times.children_system
+    return seconds
+
+
 def name_of(pid: int) -> str:
     """What a process is, and its id: `gateway 4711`."""
     try:

@@ -58,6 +58,8 @@ group.initial.rebalance.delay.ms=0
 # take its place meanwhile.
 broker.session.timeout.ms=3000
 broker.heartbeat.interval.ms=500
+# Readers wait for the open transaction of a killed gateway until the broker notices its timeout.
+transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 # Fifty partitions of the offsets topic are for many brokers; each costs files and start-up time.
 offsets.topic.num.partitions=4
 transaction.state.log.num.partitions=2

@@ -28,6 +28,7 @@ from bench.benches.remote_edge import measure_remote_edge
 from bench.benches.replay import measure_replay
 from bench.benches.retained import measure_retained
 from bench.benches.router import measure_router
+from bench.benches.router_failover import measure_router_failover, measure_router_failover_large
 from bench.benches.routes import measure_routes
 from bench.benches.stack import measure_stack
 from bench.benches.triggers import measure_triggers
@@ -48,6 +49,8 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "ingest": measure_ingest,
     "observing": measure_observing,
     "router": measure_router,
+    "router-failover": measure_router_failover,
+    "router-failover-large": measure_router_failover_large,
     "triggers": measure_triggers,
     "hooks": measure_hooks,
     "routes": measure_routes,

@@ -52,7 +52,7 @@ class Receiver:
         """Number → nanoseconds of the monotonic clock."""
         self.repeated = 0
         self.disordered = 0
-        self._newest: dict[int, int] = {}
+        self.newest: dict[int, int] = {}
         self._topics = load.topics
         self.client: RawClient | None = None
 
@@ -76,9 +76,9 @@ class Receiver:
             self.repeated += 1
             return
         topic = number % self._topics
-        if number < self._newest.get(topic, -1):
+        if number < self.newest.get(topic, -1):
             self.disordered += 1
-        self._newest[topic] = number
+        self.newest[topic] = number
         self.arrived[number] = now
 
 

@@ -1,0 +1,150 @@
+"""How long messages wait when the active router fails, with a standby and with a single router that is restarted.
+
+The stack restarts a router at once, so the new JVM competes with the takeover for CPU. Each fault's window lasts until
+that router is a standby again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.router import SECONDS_TO_START
+from admin.stack.supervisor import Part
+from bench.benches.latency_large import ROUTER_MEMORY
+from bench.environment import SMALL_TABLE, Environment
+from bench.figures import Figure, Result, Target, at_most
+from bench.load.latency import LatencyLoad
+from bench.load.steady import SteadyTraffic
+from bench.processes import tree_cpu_seconds
+from bench.routes import NODE, create_node, mixed_filters, write_routes
+from bench.stacks import PARTITIONS, kafka_alone, with_memory
+from contracts.kafka_topics import KafkaTopics
+
+_PEER = "one router"
+_IDLE_SECONDS = 45.0
+"""Steady traffic before the first fault: most of a generation, all of which the standby may have to route again."""
+_SETTLE_SECONDS = 3.0
+
+
+def measure_router_failover(environment: Environment) -> Result:
+    """The longest message delay after kill -9, SIGSTOP and SIGTERM of the active router, at 1,000 routes."""
+    return _measure(environment, "router-failover", is_large=False)
+
+
+def measure_router_failover_large(environment: Environment) -> Result:
+    """The same failovers at a million routes."""
+    return _measure(environment, "router-failover-large", is_large=True)
+
+
+def _measure(environment: Environment, name: str, *, is_large: bool) -> Result:
+    routes = environment.million if is_large else SMALL_TABLE
+    environment.stop_stack()
+    environment.tell(f"starting two routers on {routes:,} routes")
+    with _stack(environment.folder / name, routes, is_large=is_large) as stack:
+        figures = asyncio.run(_Failovers(environment, stack).measure(has_targets=not is_large))
+    return Result(
+        name, f"Router failover, {routes:,} routes, {LatencyLoad.rate:.0f} messages a second", figures
+    )
+
+
+@contextmanager
+def _stack(folder: Path, routes: int, *, is_large: bool) -> Iterator[Stack]:
+    def sized(part: Part) -> Part:
+        return with_memory(part, ROUTER_MEMORY) if is_large and part.name.startswith("router") else part
+
+    with kafka_alone(folder) as kafka:  # so that both routers start with the whole table
+        create_node(kafka.bootstrap, KafkaTopics())
+        write_routes(kafka.bootstrap, KafkaTopics(), ((filter, NODE) for filter in mixed_filters(routes)))
+    options = StackOptions(
+        folder, gateways=1, partitions=PARTITIONS, persistence=False, routers=2, customize=sized
+    )
+    with embedded_stack(options) as stack:
+        yield stack
+
+
+class _Failovers:
+    """One run of all faults under the same traffic."""
+
+    def __init__(self, environment: Environment, stack: Stack) -> None:
+        self._environment, self._stack = environment, stack
+        [gateway] = stack.mqtt
+        self._traffic = SteadyTraffic(LatencyLoad(gateway.host, gateway.port, gateway.port, seconds=0))
+
+    async def measure(self, *, has_targets: bool) -> list[Figure]:
+        def target(limit: float) -> Target | None:
+            return at_most(limit) if has_targets else None
+
+        async with self._traffic.flowing():
+            idle = await self._idle_percent(await self._standby())
+            killed = await self._longest_delay("kill -9", self._kill)
+            paused = await self._longest_delay("SIGSTOP and SIGCONT", self._pause)
+            terminated = await self._longest_delay("SIGTERM", self._terminate)
+            await asyncio.to_thread(self._stack.stop_standbys)
+            alone = await self._longest_delay(f"kill -9 of {_PEER}", self._kill)
+        return [
+            Figure("longest delay after kill -9", killed, "s", target(5), {_PEER: alone}),
+            Figure("longest delay after SIGSTOP and SIGCONT", paused, "s", target(5)),
+            Figure("longest delay after SIGTERM", terminated, "s", target(1)),
+            Figure(
+                "CPU of the idle standby", idle, "% of a core", target(5), note="JVM and Python processes"
+            ),
+            *(
+                Figure(f"messages {error}", count, "", at_most(0), note=f"of {len(self._traffic.due_at):,}")
+                for error, count in self._traffic.errors().items()
+            ),
+        ]
+
+    async def _idle_percent(self, standby: str) -> float:
+        await asyncio.sleep(_SETTLE_SECONDS)
+        pid, seconds = self._stack.pid(standby), _IDLE_SECONDS * self._environment.scale
+        before = tree_cpu_seconds(pid)
+        await asyncio.sleep(seconds)
+        percent = 100 * (tree_cpu_seconds(pid) - before) / seconds
+        self._environment.tell(f"idle standby: {percent:.1f} % of a core")
+        return percent
+
+    async def _longest_delay(self, name: str, fault: Callable[[str], Awaitable[None]]) -> float:
+        active = await asyncio.to_thread(self._stack.active_router)
+        began_at = time.monotonic()
+        await fault(active)
+        await asyncio.sleep(_SETTLE_SECONDS)
+        await self._traffic.caught_up()
+        samples = self._traffic.samples(began_at)
+        if not samples or samples[-1].sent_at < began_at + _SETTLE_SECONDS / 2:
+            raise RuntimeError(f"deliveries did not resume after {name}")
+        worst = max(samples, key=lambda sample: sample.latency)
+        self._environment.tell(
+            f"{name}: {worst.latency:.2f} s, for a message sent at {worst.sent_at - began_at:+.1f} s"
+        )
+        return worst.latency
+
+    async def _kill(self, router: str) -> None:
+        await asyncio.to_thread(
+            self._stack.wait_restarted, router, self._stack.kill(router), SECONDS_TO_START
+        )
+
+    async def _terminate(self, router: str) -> None:
+        await asyncio.to_thread(
+            self._stack.wait_restarted, router, self._stack.terminate(router), SECONDS_TO_START
+        )
+
+    async def _pause(self, router: str) -> None:
+        self._stack.pause(router)
+        await asyncio.sleep(_SETTLE_SECONDS)
+        await self._traffic.caught_up()
+        await asyncio.sleep(_SETTLE_SECONDS)
+        self._stack.resume(router)
+        await self._standby()
+
+    async def _standby(self) -> str:
+        deadline = time.monotonic() + SECONDS_TO_START
+        while not (standbys := await asyncio.to_thread(self._stack.routers_in_role, "standby")):
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"no router became a standby within {SECONDS_TO_START:.0f} s")
+            await asyncio.sleep(0.5)
+        return standbys[0]
