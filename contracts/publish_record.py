@@ -46,7 +46,7 @@ class MessageProperties:
     message_expiry: int | None = None
     """Seconds from `published_at_ms` on, 0 to 4,294,967,295."""
     published_at_ms: int | None = None
-    """The gateway's clock when the message came, in ms since 1970; there when `message_expiry` is."""
+    """The gateway's clock when the message came, in ms since 1970; set with `message_expiry`, and by a spool."""
     payload_format: int | None = None
     """1: the payload is UTF-8 text; 0: unspecified bytes."""
     content_type: str | None = None

@@ -17,6 +17,19 @@ _HEADER = "link"
 _Name = Annotated[str, msgspec.Meta(max_length=100)]
 
 
+class SpoolPosition(msgspec.Struct, frozen=True, array_like=True):
+    """Identifies a spooled message, whichever incarnation sends it and however often."""
+
+    stream: Annotated[str, msgspec.Meta(max_length=32)]
+    """Names the process that spooled it."""
+    sequence: int
+    """Consecutive within the stream."""
+    at_ms: int
+    """When the edge received it."""
+    is_oldest: bool
+    """Whether the spool holds no earlier message."""
+
+
 class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """What a record is, and to which incarnation it belongs. The topic identifies the node."""
 
@@ -32,6 +45,8 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True)
     """Whether the edge waits for `Committed`. If not, it may have acknowledged the record already."""
     exchange: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
     """See `InboundMessage.exchange`."""
+    spooled: SpoolPosition | None = None
+    """Of a publish from the spool, which has no `sequence`."""
 
     def header(self) -> tuple[str, bytes]:
         """The Kafka header."""

@@ -7,8 +7,9 @@ from typing import Annotated
 import msgspec
 
 from contracts.errors import RecordError
+from contracts.link.envelope import SpoolPosition
 from contracts.link.messages import Event, Query, Request
-from contracts.link.port import Result
+from contracts.link.port import BEST_EFFORT, Result
 
 
 class Join(Request, frozen=True):
@@ -66,6 +67,16 @@ class Committed(Event, frozen=True):
     """The results of the uplink records that asked for one, by sequence number."""
 
     results: dict[int, Result]
+    spooled: SpoolPosition | None = None
+    """The edge may delete its spool up to this message."""
+    has_delay_room: bool = True
+    """False while the quota of delayed messages is used up. The edge then stops spooling them."""
+
+
+UNORDERED_KINDS = frozenset(
+    {*(kind.__name__ for kind in (Join, DescribeCluster, Heartbeat, Leave)), *BEST_EFFORT}
+)
+"""Uplink records that may overtake those waiting behind a spool. Their sequence numbers are not checked."""
 
 
 class EdgeRecord(msgspec.Struct):
@@ -82,6 +93,8 @@ class EdgeRecord(msgspec.Struct):
     """Of the incarnation's last record that took effect."""
     fenced: set[str] = set()
     """Connections that have lost their session, until the edge confirms their end."""
+    streams: dict[str, int] = {}
+    """The last sequence number of each recent spool stream, oldest stream first. It outlives incarnations."""
 
 
 def encode_edge(record: EdgeRecord) -> bytes:

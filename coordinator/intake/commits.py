@@ -80,6 +80,9 @@ class Commits:
             transaction.produce(
                 topics.disconnects(node), session_event.encode_disconnect(wanted), wanted.client_id.encode()
             )
-        for event in [*effects.events, *([Committed(effects.results)] if effects.results else [])]:
+        events = list(effects.events)
+        if effects.results or effects.spooled:
+            events.append(Committed(effects.results, effects.spooled, self._publisher.has_delay_room))
+        for event in events:
             value, headers = wrap(event, state.boot, epoch=state.epoch)
             transaction.produce(topics.events(node), value, b"", headers, 0)

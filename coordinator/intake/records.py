@@ -14,7 +14,7 @@ from contracts import (
     subscription_record,
 )
 from contracts.errors import ContractError, RecordError
-from contracts.headers import TRACE, Headers, first
+from contracts.headers import PUBLISHED_AT, TRACE, Headers, first
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope, read_envelope
 from contracts.link.leases import Fence, Join, Leave
@@ -27,6 +27,7 @@ from contracts.shared_record import RecordHeaders
 from contracts.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
 from contracts.topics import EXCLUSIVE_PREFIX, validate_filter, validate_topic
 from contracts.wall_clock import epoch_ms
+from coordinator.publishing.delaying import SpooledMessage
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
@@ -93,12 +94,15 @@ def _headers(record: Message) -> RecordHeaders:
 
 def _message(record: Message, headers: RecordHeaders, node: str, envelope: Envelope) -> InboundMessage:
     found = _publish_record(record.key(), record.value(), headers, node)
-    if found.properties.message_expiry is not None and found.properties.published_at_ms is None:
-        found = replace(found, properties=replace(found.properties, published_at_ms=epoch_ms()))
-    known = publish_record.encode_headers(found)  # other headers could pass for the broker's own
+    at_ms = None
+    if envelope.spooled is not None:
+        at_ms = max(0, min(envelope.spooled.at_ms, epoch_ms()))
+    elif found.properties.message_expiry is not None and found.properties.published_at_ms is None:
+        at_ms = epoch_ms()
+    known = _known_headers(found, at_ms)
     if node and (trace := first(headers, TRACE)) is not None:
         known.append((TRACE, trace))
-    return InboundMessage(
+    return (InboundMessage if envelope.spooled is None else SpooledMessage)(
         found.topic,
         found.payload,
         found.qos,
@@ -107,6 +111,17 @@ def _message(record: Message, headers: RecordHeaders, node: str, envelope: Envel
         found.client_id,
         envelope.connection_id,
         envelope.exchange,
+    )
+
+
+def _known_headers(found: PublishRecord, at_ms: int | None) -> Headers:
+    """Other headers could pass for the broker's own. `at_ms`, if given, becomes `published-at`."""
+    if at_ms is None:
+        return publish_record.encode_headers(found)
+    if found.properties is publish_record.NO_PROPERTIES:  # the same, without two slow copies
+        return [*publish_record.encode_headers(found), (PUBLISHED_AT, b"%d" % at_ms)]
+    return publish_record.encode_headers(
+        replace(found, properties=replace(found.properties, published_at_ms=at_ms))
     )
 
 

@@ -10,8 +10,17 @@ from dataclasses import dataclass, field
 from contracts import session_event
 from contracts.errors import ContractError
 from contracts.link import messages
-from contracts.link.envelope import Envelope
-from contracts.link.leases import EdgeRecord, Fence, Heartbeat, Join, LeaseExpired, Leave, Serving
+from contracts.link.envelope import Envelope, SpoolPosition
+from contracts.link.leases import (
+    UNORDERED_KINDS,
+    EdgeRecord,
+    Fence,
+    Heartbeat,
+    Join,
+    LeaseExpired,
+    Leave,
+    Serving,
+)
 from contracts.link.messages import Event
 from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
 from contracts.session_event import ConnectionEnded, DisconnectWanted
@@ -24,6 +33,8 @@ log = logging.getLogger(__name__)
 
 MAX_FENCED = 1_000
 """An edge that leaves more takeovers unanswered loses its lease, which keeps its record small."""
+MAX_STREAMS = 32
+"""A restored spool is deduplicated if its messages are from the edge's last so many runs."""
 _UNKNOWN_BOOT = "fenced"  # the owner then keeps the will, and assumes that a full window was in flight
 
 
@@ -36,6 +47,8 @@ class Effects:
     subscriptions: list[tuple[int, LogRecord]] = field(default_factory=list)
     """With their sequence numbers."""
     results: dict[int, Result] = field(default_factory=dict)
+    spooled: SpoolPosition | None = None
+    """The last spooled message that has taken effect, now or earlier."""
     events: list[Event] = field(default_factory=list)
     disconnects: list[DisconnectWanted] = field(default_factory=list)
     reports: list[LogRecord] = field(default_factory=list)
@@ -129,19 +142,47 @@ class Uplink(Source):
             self._fence(envelope.boot, content, effects)
             return
         if isinstance(content, Join) and envelope.boot != self.state.boot:
-            self.state = EdgeRecord(envelope.boot, content.lease_ms, self.state.epoch)
+            self.state = EdgeRecord(
+                envelope.boot, content.lease_ms, self.state.epoch, streams=self.state.streams
+            )
             effects.results.clear()
+            effects.spooled = None
             self.announce(effects)
         is_latest = envelope.boot == self.state.boot
-        if is_latest and envelope.sequence:
-            if envelope.sequence <= self.state.sequence:
-                return  # a producer that has lost its id may repeat records
-            self.state.sequence, self.heard_at = envelope.sequence, time.monotonic()
+        if is_latest:
+            self.heard_at = time.monotonic()
+            if not self._advance(envelope, effects):
+                return
             if envelope.kind == Heartbeat.__name__:
                 self._heartbeat(envelope.epoch, effects)
+        elif envelope.spooled is not None:
+            return  # it stays in the spool until an incarnation has seen it committed
         result = self._take(entry, prepared, effects, has_lease=is_latest and self.state.lease_ms > 0)
         if is_latest and envelope.wants_result:
             effects.results[envelope.sequence] = result
+
+    def _advance(self, envelope: Envelope, effects: Effects) -> bool:
+        """Note the number of a record of the latest incarnation; False if it must be skipped."""
+        if envelope.spooled is not None:
+            return self._advance_stream(envelope.spooled, effects)
+        if envelope.sequence and envelope.kind not in UNORDERED_KINDS:
+            if envelope.sequence <= self.state.sequence:
+                return False  # a producer that has lost its id may repeat records
+            self.state.sequence = envelope.sequence
+        return True
+
+    def _advance_stream(self, position: SpoolPosition, effects: Effects) -> bool:
+        streams = self.state.streams
+        last = streams.get(position.stream, 0)
+        if position.sequence > last + 1 and not position.is_oldest:
+            return False  # Kafka has rejected or deleted an earlier one; the edge sends both again
+        effects.spooled = position
+        if position.sequence <= last:
+            return False
+        streams[position.stream] = position.sequence
+        if len(streams) > MAX_STREAMS:
+            del streams[next(iter(streams))]
+        return True
 
     def _heartbeat(self, epoch: int, effects: Effects) -> None:
         """Repeat what the edge evidently does not know: its events may have outlived their topic's retention."""

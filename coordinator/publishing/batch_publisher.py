@@ -18,7 +18,7 @@ from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delaying import DelayedSlot, Delaying
+from coordinator.publishing.delaying import DelayedSlot, Delaying, SpooledMessage
 from coordinator.publishing.publisher import retained_headers, with_packet_id
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders
@@ -51,6 +51,11 @@ class BatchPublisher:
         self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
         self._routes, self._delaying = routes, delaying
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
+
+    @property
+    def has_delay_room(self) -> bool:
+        """Whether the quota allows another delayed message."""
+        return self._delaying.quota.has_room()
 
     def prepare(self, messages: Sequence[InboundMessage]) -> list[Prepared | Result | None]:
         """Pass the barrier (I2), without side effects.
@@ -127,6 +132,8 @@ class BatchPublisher:
 
     def _delay(self, message: InboundMessage, earlier: int) -> Prepared | Result:
         try:
+            if isinstance(message, SpooledMessage):
+                return Prepared(message, slot=self._delaying.slot(message.topic, message.published_at_ms))
             slot = self._delaying.slot(message.topic)
         except TopicError as error:
             return Result(str(error))

@@ -6,6 +6,8 @@ import uuid
 from typing import NamedTuple
 
 from contracts import delayed_record
+from contracts.headers import PUBLISHED_AT, first
+from contracts.link.port import InboundMessage
 from contracts.ordering import TopicPartitioner
 from contracts.wall_clock import epoch_ms
 from coordinator.publishing.delayed_quota import DelayedQuota
@@ -19,6 +21,17 @@ class DelayedSlot(NamedTuple):
     due_header: tuple[str, bytes]
 
 
+class SpooledMessage(InboundMessage):
+    """An edge has acknowledged it from its spool, so the quota cannot reject it and its delay has begun."""
+
+    __slots__ = ()
+
+    @property
+    def published_at_ms(self) -> int:
+        """When the edge received it."""
+        return int(first(self.headers, PUBLISHED_AT) or 0)
+
+
 class Delaying:
     """Any thread may use it."""
 
@@ -26,14 +39,14 @@ class Delaying:
         self._partitioner = partitioner
         self.quota = quota
 
-    def slot(self, delayed_topic: str) -> DelayedSlot:
+    def slot(self, delayed_topic: str, since_ms: int | None = None) -> DelayedSlot:
         """A new slot for a topic that starts with `$delayed/`; raises `TopicError`."""
-        return self.slot_after(*delayed_record.parse_delayed(delayed_topic))
+        return self.slot_after(*delayed_record.parse_delayed(delayed_topic), since_ms)
 
-    def slot_after(self, seconds: int, topic: str) -> DelayedSlot:
+    def slot_after(self, seconds: int, topic: str, since_ms: int | None = None) -> DelayedSlot:
         """A new slot. One scheduler serves each ordering key, so messages that are due together keep their order."""
         return DelayedSlot(
             delayed_record.encode_key(topic, uuid.uuid4().hex),
             self._partitioner.partition(topic.encode()),
-            delayed_record.due_header(epoch_ms() + seconds * 1_000),
+            delayed_record.due_header((since_ms or epoch_ms()) + seconds * 1_000),
         )

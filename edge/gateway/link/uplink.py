@@ -6,9 +6,11 @@ import logging
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
+from typing import NamedTuple
 
 from contracts.delayed_record import DELAYED_PREFIX
-from contracts.link.envelope import PUBLISH, Envelope, wrap
+from contracts.link import messages
+from contracts.link.envelope import PUBLISH, Envelope
 from contracts.link.leases import Committed
 from contracts.link.messages import Request
 from contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
@@ -20,6 +22,16 @@ logger = logging.getLogger(__name__)
 
 _DURABLE = Result()
 _BACKLOG = 10_000  # pending records above which status reports and trace steps are dropped
+
+
+class UplinkRecord(NamedTuple):
+    """A record on its way to the producer."""
+
+    envelope: Envelope
+    key: bytes
+    value: bytes | None
+    headers: Sequence[tuple[str, bytes]]
+    done: Done | None
 
 
 class UplinkWriter:
@@ -52,7 +64,7 @@ class UplinkWriter:
             waits,
             message.exchange,
         )
-        self._write(envelope, message.topic.encode(), message.payload, message.headers, settle)
+        self._send(UplinkRecord(envelope, message.topic.encode(), message.payload, message.headers, settle))
 
     def append(
         self,
@@ -68,14 +80,13 @@ class UplinkWriter:
             return
         waits = done is not None and log not in BEST_EFFORT
         envelope = Envelope(log.value, self._boot, next(self._sequence), 0, connection_id, waits)
-        self._write(envelope, key, value, headers, done if waits else None)
+        self._send(UplinkRecord(envelope, key, value, headers, done if waits else None))
 
     def request(self, request: Request, epoch: int) -> int:
         """Write a request for the coordinator of this epoch; returns its sequence number."""
-        sequence = next(self._sequence)
-        value, headers = wrap(request, self._boot, sequence, epoch)
-        self._appender.enqueue(self._topic, value, b"", headers, partial(self._reported, sequence, None), 0)
-        return sequence
+        envelope = Envelope(type(request).__name__, self._boot, next(self._sequence), epoch)
+        self._send(UplinkRecord(envelope, b"", messages.encode(request), (), None))
+        return envelope.sequence
 
     def committed(self, event: Committed) -> None:
         """Pass on the coordinator's results."""
@@ -88,14 +99,8 @@ class UplinkWriter:
             del self._last_waiting[message.connection_id]
         message.settle(result)
 
-    def _write(
-        self,
-        envelope: Envelope,
-        key: bytes,
-        value: bytes | None,
-        headers: Sequence[tuple[str, bytes]],
-        done: Done | None,
-    ) -> None:
+    def _send(self, record: UplinkRecord) -> None:
+        envelope, key, value, headers, done = record
         if envelope.wants_result and done is not None:
             self._uncommitted[envelope.sequence], done = done, None
         reported = partial(self._reported, envelope.sequence, done)

@@ -1,0 +1,79 @@
+"""Sends the spool from its oldest message on, and removes what the coordinator has committed."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable
+
+from contracts.headers import Headers
+from contracts.link.envelope import SpoolPosition
+from edge.gateway.spool.batches import Batch
+from edge.gateway.spool.spool import Spool
+from edge.gateway.spool.window import Window
+
+Send = Callable[[SpoolPosition, str, bytes, Headers], None]
+"""Appends a message to the uplink: its position, topic, payload and headers."""
+
+
+class Drain:
+    """It may be replaced at any time, because the intake drops what it has already."""
+
+    def __init__(self, spool: Spool, send: Send) -> None:
+        self._spool, self._backlog, self._send = spool, spool.backlog, send
+        self._window = Window()
+        self._in_flight: deque[tuple[Batch, float]] = deque()
+        self._progressed = asyncio.Event()
+        self._task = asyncio.create_task(self._run())
+
+    def committed(self, position: SpoolPosition) -> None:
+        """The cluster has everything up to this message."""
+        in_flight = self._in_flight
+        while in_flight and in_flight[0][0].last <= position.sequence:
+            batch, sent_at = in_flight.popleft()
+            self._window.committed(batch, time.monotonic() - sent_at)
+            self._backlog.remove(batch)
+        if in_flight:
+            self._backlog.set_oldest(in_flight[0][0])
+        self._progressed.set()
+        self._spool.advanced()
+
+    def stop(self) -> None:
+        """Send nothing more."""
+        self._task.cancel()
+
+    async def _run(self) -> None:
+        sent = self._backlog.forwarded
+        try:
+            while True:
+                for batch in await self._backlog.read(sent):
+                    while not self._may_send(batch):
+                        self._progressed.clear()
+                        await self._progressed.wait()
+                    self._send_batch(batch)
+                    sent = batch.last
+        except Exception as error:
+            self._spool.on_fatal(error)
+
+    def _may_send(self, batch: Batch) -> bool:
+        """The intake can check the order only of consecutive numbers in one stream."""
+        if not self._in_flight:
+            return True
+        previous = self._in_flight[-1][0]
+        return self._window.has_room and (previous.stream, previous.last + 1) == (batch.stream, batch.first)
+
+    def _send_batch(self, batch: Batch) -> None:
+        if is_oldest := not self._in_flight:
+            self._backlog.set_oldest(batch)
+        self._in_flight.append((batch, time.monotonic()))
+        self._window.sent(batch)
+        booted_at_ms = self._backlog.booted_at_ms(batch)
+        for sequence, (uptime_ms, topic, payload, headers) in enumerate(batch.messages(), batch.first):
+            self._send(
+                SpoolPosition(batch.stream, sequence, booted_at_ms + uptime_ms, is_oldest),
+                topic,
+                payload,
+                headers,
+            )
+            is_oldest = False

@@ -1,0 +1,156 @@
+"""Decides which publishes are spooled, and when they are acknowledged."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+from contracts.delayed_record import DELAYED_PREFIX
+from contracts.link.port import Done, InboundMessage, Result
+from contracts.state_record import SpoolState
+from contracts.system_topics import BROKERS
+from edge.gateway.spool.backlog import Backlog
+from edge.gateway.spool.database import SpoolDatabase
+from edge.gateway.spool.exchanges import SpooledExchanges
+from edge.gateway.spool.writer import DURABLE, SpoolWriter
+from telemetry.counters import Counters
+from telemetry.health import Failure
+from telemetry.node.indicators import Indicators
+
+log = logging.getLogger(__name__)
+
+_BEHIND = 5.0  # seconds that the oldest message may wait before the edge counts as cut off
+_RECHECK = 0.25  # seconds between checks of that, while a retained message waits
+
+
+class Spool:
+    """One for each process; it needs no Kafka. Create it in the event loop."""
+
+    def __init__(
+        self,
+        directory: Path,
+        node: str,
+        max_bytes: int,
+        keeps_qos2: bool = False,
+        on_fatal: Callable[[Exception], None] | None = None,
+    ) -> None:
+        """Open the spool; raises `SpoolError`.
+
+        Args:
+            directory: Created if it is missing.
+            node: The edge's id, to which the spool is bound.
+            max_bytes: The limit on the stored messages.
+            keeps_qos2: Whether to spool the QoS 2 of persistent sessions, because they use no other node.
+            on_fatal: Called if the spool turns out to be damaged.
+        """
+        with ExitStack() as on_error:
+            database = SpoolDatabase(directory, node)
+            on_error.callback(database.close)
+            self.backlog, self.notes = Backlog(database), database.notes()
+            on_error.pop_all()
+        self.on_fatal = on_fatal or (lambda error: log.error("The spool has stopped", exc_info=error))
+        self.is_draining = False
+        """Whether an incarnation forwards the messages."""
+        self.has_delay_room = True
+        """Whether the cluster's quota allowed more delayed messages at the last commit."""
+        self._max_bytes, self._keeps_qos2 = max_bytes, keeps_qos2
+        self._writer = SpoolWriter(self.backlog, max_bytes, self.on_fatal)
+        self.exchanges = SpooledExchanges(self._writer, self.notes)
+        self._retained: deque[tuple[int, InboundMessage]] = deque()
+        self._timer: asyncio.TimerHandle | None = None
+        self._advanced = asyncio.Event()
+        log.info("The spool %s holds %d messages", database.path, self.backlog.messages)
+
+    @property
+    def last(self) -> int:
+        """The sequence number of the newest message, durable or not."""
+        return self._writer.last
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether a new message would take long to reach the cluster."""
+        return not self.is_draining or self.backlog.age > _BEHIND
+
+    @property
+    def indicators(self) -> Indicators:
+        """The spool's metrics, status and readiness check."""
+        backlog, writer = self.backlog, self._writer
+        return Indicators(
+            Counters(),
+            components={"spool": lambda: Failure(reason) if (reason := writer.obstacle) else None},
+            gauges={
+                "spool_messages": lambda: backlog.messages,
+                "spool_bytes": lambda: backlog.size_bytes,
+                "spool_limit_bytes": lambda: self._max_bytes,
+                "spool_oldest_age_seconds": lambda: backlog.age,
+            },
+            status={
+                "spool": lambda: SpoolState(
+                    backlog.messages, backlog.size_bytes, self._max_bytes, backlog.age
+                )
+            },
+        )
+
+    def accepts(self, message: InboundMessage) -> bool:
+        """False for a message that needs the cluster's answer, and for the edge's own statistics."""
+        if message.exchange:
+            # If PUBREC is lost and the client resends to another node, only the cluster can detect the duplicate (I5).
+            return self._keeps_qos2
+        if message.topic.startswith(DELAYED_PREFIX):
+            return self.has_delay_room
+        return not message.topic.startswith(BROKERS)
+
+    def publish(self, message: InboundMessage) -> None:
+        """Settle a message after fsync (I1). A retained one also waits for the cluster (I9), unless `is_behind`."""
+        waits = message.retain and message.qos
+        self._writer.add(message, partial(self._hold, self.last + 1, message) if waits else message.settle)
+        if message.exchange:
+            self.exchanges.begin(message.client_id, message.exchange)
+
+    def note(self, key: str, value: bytes | None, done: Done | None = None) -> None:
+        """Set or delete one of the `notes`. It becomes durable together with the message published just before."""
+        if value is None:
+            self.notes.pop(key, None)
+        else:
+            self.notes[key] = value
+        self._writer.note(key, value, done)
+
+    def advanced(self) -> None:
+        """Called when forwarded batches have been removed from the backlog."""
+        self._writer.delete_forwarded()
+        self._advanced.set()
+        self._release_retained()
+
+    async def forwarded(self) -> None:
+        """Wait until the cluster has everything that has been published so far."""
+        last = self.last
+        while self.backlog.forwarded < last:
+            self._advanced.clear()
+            await self._advanced.wait()
+
+    async def close(self) -> None:
+        """Write what is pending if it fits, and release the file."""
+        await self._writer.close()
+        if self._timer is not None:
+            self._timer.cancel()
+        await self.backlog.close()
+
+    def _hold(self, sequence: int, message: InboundMessage, _: Result) -> None:
+        self._retained.append((sequence, message))
+        self._release_retained()
+
+    def _release_retained(self) -> None:
+        retained, is_behind = self._retained, self.is_behind
+        while retained and (is_behind or retained[0][0] <= self.backlog.forwarded):
+            retained.popleft()[1].settle(DURABLE)
+        if retained and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(_RECHECK, self._recheck)
+
+    def _recheck(self) -> None:
+        self._timer = None
+        self._release_retained()

@@ -1,0 +1,117 @@
+"""The uplink of an edge with a spool.
+
+Records that are not spooled wait in memory for the messages published before them. A will, a subscription or a retained
+read therefore follows the client's messages, as it does without a spool (I9, I15).
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+
+from contracts.headers import Headers
+from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
+from contracts.link.leases import UNORDERED_KINDS, Committed, Leave
+from contracts.link.messages import Request
+from contracts.link.port import FENCED, InboundMessage
+from edge.gateway.link.uplink import UplinkRecord, UplinkWriter
+from edge.gateway.spool.drain import Drain
+from edge.gateway.spool.errors import SpoolError
+from edge.gateway.spool.spool import Spool
+from kafkaio import KafkaError, Message
+from kafkaio.appender import Appender
+
+
+class SpoolingUplink(UplinkWriter):
+    """One for each incarnation."""
+
+    def __init__(self, topic: str, boot: str, appender: Appender, spool: Spool) -> None:
+        super().__init__(topic, boot, appender)
+        self._spool = spool
+        self._drain: Drain | None = None
+        self._epoch = 0
+        self._sent = spool.backlog.forwarded
+        self._queue: deque[tuple[int, float, UplinkRecord]] = deque()
+        """Each record with the sequence number of the message that it follows, and the time it was queued."""
+
+    @property
+    def stalled_for(self) -> float:
+        """Seconds for which the oldest record has waited behind the spool. Any thread may read it."""
+        try:
+            return time.monotonic() - self._queue[0][1]
+        except IndexError:
+            return 0.0
+
+    def start(self) -> None:
+        """Forward the spool from its oldest message on, once a coordinator has answered `Join`."""
+        self._stop_drain()
+        self._drain, self._spool.is_draining = Drain(self._spool, self._forward), True
+
+    def close(self) -> None:
+        """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
+        self._stop_drain()
+        waiting = [*self._uncommitted.values(), *(one.done for _, _, one in self._queue if one.done)]
+        self._uncommitted.clear()
+        self._queue.clear()
+        for done in waiting:
+            done(FENCED)
+
+    def publish(self, message: InboundMessage) -> None:
+        """Spool a message, unless it or an earlier one of its connection needs the coordinator's answer (I3)."""
+        if self._spool.accepts(message) and message.connection_id not in self._last_waiting:
+            self._spool.publish(message)
+        else:
+            super().publish(message)
+
+    def request(self, request: Request, epoch: int) -> int:
+        """See `UplinkWriter`."""
+        if isinstance(request, Leave):
+            self._leave()
+        elif epoch != self._epoch and self._drain is not None:
+            self.start()  # what was in flight may have outlived the uplink's retention
+        self._epoch = epoch
+        return super().request(request, epoch)
+
+    def committed(self, event: Committed) -> None:
+        """See `UplinkWriter`."""
+        self._spool.has_delay_room = event.has_delay_room
+        if event.spooled is not None and self._drain is not None:
+            self._drain.committed(event.spooled)
+        super().committed(event)
+
+    def _stop_drain(self) -> None:
+        if self._drain is not None:
+            self._drain.stop()
+            self._drain, self._spool.is_draining = None, False
+
+    def _leave(self) -> None:
+        """Leave the backlog on disk but report the connections' ends, or clients that left cleanly would get wills."""
+        self._stop_drain()
+        while self._queue:
+            if (record := self._queue.popleft()[2]).envelope.kind != PUBLISH:
+                super()._send(record)
+
+    def _send(self, record: UplinkRecord) -> None:
+        if self._sent >= self._spool.last or record.envelope.kind in UNORDERED_KINDS:
+            super()._send(record)
+        else:
+            self._queue.append((self._spool.last, time.monotonic(), record))
+
+    def _forward(self, position: SpoolPosition, topic: str, payload: bytes, headers: Headers) -> None:
+        envelope = Envelope(PUBLISH, self._boot, spooled=position)
+        self._appender.enqueue(
+            self._topic, payload, topic.encode(), [envelope.header(), *headers], self._appended, 0
+        )
+        self._sent = position.sequence
+        while self._queue and self._queue[0][0] <= self._sent:
+            super()._send(self._queue.popleft()[2])
+
+    def _appended(self, error: KafkaError | None, record: Message) -> None:
+        if error is None:
+            return
+        if error.code() == KafkaError.MSG_SIZE_TOO_LARGE:
+            raise SpoolError(
+                f"A spooled message is too large for {self._topic}. Run `sluicemq topics repair --max-packet-size` "
+                "with the largest NETTY_MAX_PAYLOAD_SIZE that this edge has had, and restart the coordinators."
+            )
+        self._reported(0, None, error, record)
