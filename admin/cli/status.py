@@ -36,31 +36,38 @@ def status(
     forget_sink: Annotated[
         str | None, typer.Option(metavar="NAME", help="Remove a retired sink from the list, and exit.")
     ] = None,
+    forget_router: Annotated[
+        str | None, typer.Option(metavar="ID", help="Remove a retired router from the list, and exit.")
+    ] = None,
 ) -> None:
-    """Show nodes, sessions, messages, the router and the sinks, live, until Ctrl-C.
+    """Show nodes, sessions, messages, the routers and the sinks, live, until Ctrl-C.
 
     With --once or --json, the exit status is 1 if there is any warning.
     """
     from admin.cluster.cluster import ClusterSettings, open_cluster
 
     states = [topic_names(topic_prefix).states]
-    connection = checked_connection(kafka, kafka_config, read=states, write=states if forget_sink else ())
+    forgets = forget_sink is not None or forget_router is not None
+    connection = checked_connection(kafka, kafka_config, read=states, write=states if forgets else ())
     with open_cluster(ClusterSettings(connection, topic_prefix)) as cluster:
-        if forget_sink is not None:
-            _forget(cluster, forget_sink)
+        if forgets:
+            _forget(cluster, forget_sink, forget_router)
         elif as_json or once or not sys.stdout.isatty():
             _once(cluster, as_json=as_json)
         else:
             _live(cluster, interval)
 
 
-def _forget(cluster: ObservedCluster, sink: str) -> None:
+def _forget(cluster: ObservedCluster, sink: str | None, router: str | None) -> None:
     from admin.clients.errors import ClusterError
 
     try:
-        cluster.forget_sink(sink)
+        if sink is not None:
+            cluster.forget_sink(sink)
+        if router is not None:
+            cluster.forget_router(router)
     except ClusterError as error:
-        raise AdminError(f"Nothing was removed: {error}.") from error
+        raise AdminError(f"Not removed: {error}.") from error
 
 
 def _once(cluster: ObservedCluster, *, as_json: bool) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
 from rich.box import SIMPLE_HEAD
@@ -15,13 +15,20 @@ from rich.text import Text
 from admin.cli.cells import plain
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
-from admin.words import counted, node_kind
+from admin.cluster.routers import RouterInstance
+from admin.words import counted, node_kind, size
 from contracts.state_record import COMBINED, COORDINATOR
 
 _BARS = " ▁▂▃▄▅▆▇█"
 _KEPT = 60
 """Looks that the little charts show."""
-_STYLES = {"living": "green", "running": "green", "rolling_over": "green", "starting": "yellow"}
+_STYLES = {
+    "living": "green",
+    "running": "green",
+    "rolling_over": "green",
+    "standby": "green",
+    "starting": "yellow",
+}
 _BAD = "bold red"
 _LEAST_CHART = 10
 _LEAST_WIDTH = 76
@@ -55,6 +62,7 @@ class Page:
             Text(""),
             self._numbers(overview, router, width),
             _nodes(nodes, width),
+            *_spools(nodes),
         ]
         parts += [Text.assemble(("! ", _BAD), plain(warning)) for warning in overview.warnings]
         parts += [Text.assemble(("! ", "yellow"), plain(warning)) for warning in overview.security_warnings]
@@ -83,6 +91,8 @@ class Page:
         generation = "" if router.generation is None else f", generation {router.generation}"
         rolled = f"{router.rollovers} rollovers, {router.restarts} restarts"
         table.add_row("router", Text.assemble(state, generation), rolled)
+        for one in overview.routers if len(overview.routers) > 1 else ():
+            table.add_row("", plain(one.router_id), Text("active", "green") if one.is_active else _state(one))
         p50, p99 = (_ms(value) for value in (router.latency_p50_ms, router.latency_p99_ms))
         backlog = "?" if router.backlog is None else number(router.backlog)
         table.add_row("latency", f"p50 {p50}, p99 {p99}", f"{backlog} messages behind")
@@ -93,7 +103,7 @@ class Page:
         return table
 
 
-def _state(component: Node | RouterDetails | SinkSummary) -> Text:
+def _state(component: Node | RouterDetails | RouterInstance | SinkSummary) -> Text:
     state = FAILING if component.failing and component.state in _STYLES else component.state
     text = plain(state.replace("_", " "))
     text.stylize(_STYLES.get(state, _BAD))
@@ -129,6 +139,19 @@ def _nodes(nodes: Sequence[Node], width: int) -> Table:
             cells = [""] * (len(names) - 1) + [f"{_span(node.seen_ms_ago / 1000)} ago"]
         table.add_row(plain(node.node), *([plain(node.role)] if has_roles else []), state, *cells)
     return table
+
+
+def _spools(nodes: Sequence[Node]) -> Iterator[Text]:
+    for node in nodes:
+        if spool := node.spool:
+            line = (
+                f"{counted(spool.records, 'message')}, {size(spool.size_bytes)} of {size(spool.limit_bytes)}"
+            )
+            if spool.records:
+                line += f", oldest {_span(spool.oldest_age_s)}"
+            if node.state != "living":
+                line += f" (as of {_span(node.seen_ms_ago / 1000)} ago)"
+            yield Text.assemble(("spool ", "bold"), plain(node.node), f": {line}")
 
 
 def number(value: float) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -14,13 +14,13 @@ from admin.cluster.nodes import TablePartition, table_version
 from admin.cluster.overview import Overview, overview
 from admin.cluster.readers import Readers
 from admin.cluster.sinks import Sinks, SinkUrls
-from admin.cluster.states import GONE, LIVING, StateReader, States
+from admin.cluster.states import GONE, LIVING, Seen, StateReader, States
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.session_census import Census
-from contracts.state_record import sink_key
+from contracts.state_record import router_key, sink_key
 from kafkaio import Kafka
 
 _CENSUS_SECONDS = 5.0
@@ -135,12 +135,14 @@ class ObservedCluster:
             NotFoundError: No such sink has reported.
             ConflictError: It is running.
         """
-        known = {state.name: seen for state, seen in self.states.view.sinks()}
-        if name not in known:
-            raise NotFoundError(f"there is no sink {name!r}; known sinks: {', '.join(known) or 'none'}")
-        if known[name].life == LIVING:
-            raise ConflictError(f"{name} is running: stop it first")
+        _require_retired("sink", name, {state.name: seen for state, seen in self.states.view.sinks()})
         self.forget(sink_key(name))
+
+    def forget_router(self, router_id: str) -> None:
+        """Remove a retired router from the list; the errors are those of `forget_sink`."""
+        known = {state.router_id: seen for state, seen in self.states.view.routers()}
+        _require_retired("router", router_id, known)
+        self.forget(router_key(router_id))
 
     def close(self) -> None:
         """Let go of everything."""
@@ -158,6 +160,13 @@ class ObservedCluster:
                     self._counted = None, str(error).rstrip(".")
                 self._counted_until = time.monotonic() + _CENSUS_SECONDS
             return self._counted
+
+
+def _require_retired(kind: str, name: str, known: Mapping[str, Seen]) -> None:
+    if name not in known:
+        raise NotFoundError(f"there is no {kind} {name!r}; known {kind}s: {', '.join(known) or 'none'}")
+    if known[name].life == LIVING:
+        raise ConflictError(f"{name} is running: stop it first")
 
 
 @contextmanager

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, life_of, summary
 from admin.cluster.states import LIVING, StateView
-from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen
+from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen, SpoolState
 from telemetry.counters import Counters
 
 
@@ -39,6 +39,8 @@ class Node:
     """`combined`, `edge` or `coordinator`. A coordinator has no listeners, and an edge does not probe the router."""
     coordinator: str | None = None
     """The node that serves this edge."""
+    spool: SpoolState | None = None
+    """As of its last report; an edge cannot report while its link is down."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,7 @@ class TablePartition:
 
 @dataclass(frozen=True)
 class RouterDetails:
-    """The router."""
+    """The active router; if there is none, the last that reported."""
 
     state: str
     """As in `tbmq.sys.state`; `silent` or `unknown` where it says nothing."""
@@ -79,6 +81,7 @@ class RouterDetails:
     backlog: int | None
     table: list[TablePartition]
     failing: tuple[FailingCheck, ...] = ()
+    router_id: str | None = None
 
 
 def nodes_of(view: StateView) -> list[Node]:
@@ -106,6 +109,7 @@ def nodes_of(view: StateView) -> list[Node]:
             failing=state.failing,
             role=state.role,
             coordinator=state.coordinator,
+            spool=state.spool,
         )
         for state, seen in view.gateways()
     ]
@@ -138,6 +142,7 @@ def router_of(view: StateView) -> RouterDetails:
         backlog=short.backlog,
         table=[TablePartition(number, version) for number, version in enumerate(table_version(view))],
         failing=state.failing if state else (),
+        router_id=state.router_id if state else None,
     )
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from statistics import median
 
 from admin.cluster.problems import problems, security_problems
+from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import LIVING, SILENT, STOPPED, Seen, StateView
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck, Rates, RouterState
@@ -42,7 +43,7 @@ class Nodes:
 
 @dataclass(frozen=True)
 class RouterSummary:
-    """The router, by what it says and by what gateways see of it."""
+    """The active router, from its reports and the coordinators' probes."""
 
     state: str
     """As in `tbmq.sys.state`; `silent` or `unknown` where it says nothing."""
@@ -83,6 +84,7 @@ class Overview:
     sinks: list[SinkSummary] = field(default_factory=list)
     security_warnings: list[str] = field(default_factory=list)
     """Insecure settings, which do not affect health."""
+    routers: list[RouterInstance] = field(default_factory=list)
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
@@ -116,6 +118,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         ),
         router=router,
         warnings=outage + [problem.text for problem in problems(view)],
+        routers=routers_of(view),
         sinks=sinks_of(view),
         security_warnings=[problem.text for problem in security_problems(view)],
     )

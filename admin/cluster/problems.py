@@ -29,7 +29,7 @@ class Problem:
 
 def problems(view: StateView) -> list[Problem]:
     """All current problems; empty if the cluster is healthy."""
-    return [*_of_gateways(view), *_of_router(view), *_of_sinks(view)]
+    return [*_of_gateways(view), *_of_routers(view), *_of_probes(view), *_of_sinks(view)]
 
 
 def security_problems(view: StateView) -> list[Problem]:
@@ -73,20 +73,27 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
         yield Problem("The MQTT service", "no gateway", "No gateway is running.")
 
 
-def _of_router(view: StateView) -> Iterator[Problem]:
-    if (router := view.router()) is not None:
-        state, seen = router
+def _of_routers(view: StateView) -> Iterator[Problem]:
+    routers, active = view.routers(), view.active_router()
+    for state, seen in routers:
+        who = f"Router {state.router_id}" if len(routers) > 1 and state.router_id else _ROUTER
         if seen.life == SILENT:
-            yield _unresponsive(_ROUTER, seen.seconds_ago)
+            forget = f", or run `sluicemq status --forget-router {state.router_id}`"
+            yield _unresponsive(who, seen.seconds_ago, "" if who == _ROUTER else forget)
+        elif state.state == "stopped" and active:
+            continue
         elif state.state in ("failed", "waiting_for_kafka", "restarting", "stopped"):
             what = "has failed" if state.state == "failed" else f"is {state.state.replace('_', ' ')}"
-            yield _problem(
-                _ROUTER, state.state, f"{what}: {state.last_failure}" if state.last_failure else what
-            )
+            yield _problem(who, state.state, f"{what}: {state.last_failure}" if state.last_failure else what)
         else:
-            yield from _failing(_ROUTER, state.failing)
-        if topics := ", ".join(state.quarantine):
-            yield _problem(_ROUTER, "quarantine", f"skips missing or unavailable topics: {topics}")
+            yield from _failing(who, state.failing)
+    if not active and any(state.state == "standby" and seen.life == LIVING for state, seen in routers):
+        yield Problem(_ROUTER, "no active", "No router is active: see the standby's log.")
+    if (router := view.router()) and (topics := ", ".join(router[0].quarantine)):
+        yield _problem(_ROUTER, "quarantine", f"skips missing or unavailable topics: {topics}")
+
+
+def _of_probes(view: StateView) -> Iterator[Problem]:
     unanswered = ", ".join(
         gateway.node
         for gateway, seen in view.gateways()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from routing.chronicle import STANDBY, STOPPED, Chronicle
 from routing.metrics import RouterMetrics
 from routing.survey import Survey
 from tests.docs.metrics_page import page_metrics, scraped_metrics
@@ -24,3 +25,24 @@ def test_what_happens_is_told() -> None:
     assert "sluicemq_router_table_routes 12.0" in text
     found = scraped_metrics(text, "router")
     assert found.items() <= page_metrics("router").items()
+
+
+def test_the_role_follows_the_chronicle():
+    chronicle = Chronicle()
+    registry = RouterMetrics(chronicle).registry
+
+    def values():
+        return [
+            registry.get_sample_value(f"sluicemq_router_{name}")
+            for name in ("active", "standby", "takeovers_total")
+        ]
+
+    assert values() == [0, 0, 0]
+    chronicle.activated(took_over=False)
+    assert values() == [1, 0, 0]
+    chronicle.enter(STANDBY)
+    assert values() == [0, 1, 0]
+    chronicle.activated(took_over=True)
+    assert values() == [1, 0, 1]
+    chronicle.enter(STOPPED)
+    assert values() == [0, 0, 1]

@@ -16,6 +16,7 @@ from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
 from admin.cluster.overview import Overview, SinkSummary, sinks_of
+from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import LIVING
 from contracts.state_record import gateway_key
 from identity.errors import InvalidError
@@ -88,8 +89,20 @@ def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
 
 @router.get("/router")
 def show_router(_: Viewer, cluster: NeedsCluster) -> RouterDetails:
-    """Show the router."""
+    """Show the active router."""
     return replace(router_of(cluster.states.view), table=cluster.table())
+
+
+@router.get("/routers")
+def list_routers(_: Viewer, cluster: NeedsCluster) -> list[RouterInstance]:
+    """List the active router and its standbys."""
+    return routers_of(cluster.states.view)
+
+
+@router.delete("/routers/{name}", status_code=HTTPStatus.NO_CONTENT)
+def forget_router(name: PathName, _: Operator, cluster: NeedsCluster) -> None:
+    """Remove a retired router from the list."""
+    cluster.forget_router(name)
 
 
 @router.get("/sinks")

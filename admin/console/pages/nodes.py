@@ -114,6 +114,10 @@ def _show_node(found: dict[str, Any]) -> None:
         with ui.element("section").classes("card"):
             heading(2, node_kind(found["role"]).capitalize())
             facts(_details(found))
+        if found["spool"]:
+            with ui.element("section").classes("card"):
+                heading(2, "Spool")
+                facts(_spool(found["spool"], found["seen_ms_ago"]))
         if found["role"] != EDGE:
             with ui.element("section").classes("card"):
                 heading(2, "Its view of the router")
@@ -147,6 +151,15 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         shown = (f"{group or 'all others'}: {name.replace('_', ' ')}" for group, name in strategies.items())
         details.append(("Share strategies", "; ".join(shown)))
     return details
+
+
+def _spool(spool: dict[str, Any], seen_ms_ago: int) -> list[tuple[str, Cell | str]]:
+    return [
+        ("Waiting", counted(spool["records"], "message")),
+        ("Oldest", duration(spool["oldest_age_s"]) if spool["records"] else ""),
+        ("Size", f"{size(spool['size_bytes'])} of {size(spool['limit_bytes'])}"),
+        ("Reported", f"{duration(seen_ms_ago / 1000)} ago"),
+    ]
 
 
 def _routing(router: dict[str, Any]) -> list[tuple[str, Cell | str]]:

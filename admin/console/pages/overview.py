@@ -19,10 +19,18 @@ from contracts.state_record import COORDINATOR
 SECONDS_BETWEEN = 5.0
 """Gateways tell how they are as often."""
 ROUTER_STATES = {
-    "running": ("Running", "good"), "rolling_over": ("Rolling over", "good"), "starting": ("Starting", "warn"),
-    "waiting_for_kafka": ("Waiting for Kafka", "bad"), "failed": ("Failed", "bad"), "stopped": ("Stopped", "bad"),
-    "restarting": ("Restarting", "bad"), "silent": ("Silent", "bad"), "unknown": ("Unknown", "warn"),
-}  # fmt: skip
+    "running": ("Running", "good"),
+    "rolling_over": ("Rolling over", "good"),
+    "starting": ("Starting", "warn"),
+    "waiting_for_kafka": ("Waiting for Kafka", "bad"),
+    "failed": ("Failed", "bad"),
+    "stopped": ("Stopped", "bad"),
+    "restarting": ("Restarting", "bad"),
+    "silent": ("Silent", "bad"),
+    "unknown": ("Unknown", "warn"),
+    "standby": ("Standby", "quiet"),
+    "superseded": ("Superseded", "warn"),
+}
 _RECENT = Recent()
 _BY_NODE: dict[str, Recent] = {}
 
@@ -107,7 +115,9 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
         )
     state, _ = router_state(router)
     silent = f", {listed(nodes['silent'])} silent" if nodes["silent"] else ""
-    figures.set("router", state, f"{counted(nodes['living'], 'node')}{silent}")
+    standbys = sum(one["state"] == "standby" for one in found["routers"])
+    ready = f"{counted(standbys, 'standby')}, " if standbys else ""
+    figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
 
 
 def _note(found: dict[str, Any], nodes: Sequence[dict[str, Any]]) -> None:

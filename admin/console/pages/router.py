@@ -1,4 +1,4 @@
-"""The router: its query, and how far its table of subscriptions is."""
+"""The routers, and the active one's query and route table."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from typing import Any
 
 from nicegui import ui
 
-from admin.console.listing import Cell
+from admin.api.path_names import encode_name
+from admin.console.dialogs import confirm_removal
+from admin.console.listing import Action, Cell, Column, Listing, Row, whole
 from admin.console.pages.overview import router_state
 from admin.console.parts import facts, heading, notice, page_head
 from admin.console.shell import console_page
@@ -21,9 +23,11 @@ SECONDS_BETWEEN = 5.0
 async def router(view: View) -> None:
     """The router's query."""
     page_head("Router", "The Spark query that brings every message to those who subscribe to it.")
+    routers = _routers(view)
     told = ui.element("div").style("display: grid; gap: 14px")
 
     async def refresh() -> None:
+        await routers.refresh()
         with view.telling():
             found = await view.calls.get("/router")
             told.clear()
@@ -32,6 +36,46 @@ async def router(view: View) -> None:
 
     await refresh()
     ui.timer(SECONDS_BETWEEN, refresh, immediate=False)
+
+
+def _routers(view: View) -> Listing:
+    def forget(row: Row) -> None:
+        confirm_removal(
+            view,
+            f"Forget {row['router_id']}?",
+            "It is listed again as soon as it is started.",
+            f"/routers/{encode_name(row['router_id'])}",
+            listing.refresh,
+            verb="Forget",
+        )
+
+    listing: Listing = Listing(
+        view,
+        "routers",
+        whole(view, "/routers", "router_id"),
+        (
+            Column("Router", lambda row: row["router_id"] or "unnamed"),
+            Column("State", _instance_state),
+            Column("Takeovers", lambda row: f"{row['takeovers']:,}", number=True),
+            Column("Version", lambda row: row["version"]),
+            Column("Started", lambda row: ago(row["started_at_ms"], epoch_ms())),
+        ),
+        (Action("Forget", forget, danger=True, applies=_is_retired),) if view.may_change else (),
+        empty="No router has reported yet.",
+        search=None,
+    )
+    return listing
+
+
+def _is_retired(row: Row) -> bool:
+    return bool(row["router_id"]) and row["state"] in ("silent", "stopped", "failed")
+
+
+def _instance_state(row: Row) -> Cell:
+    state, tone = router_state(dict(row))
+    if row["is_active"]:
+        return Cell("Active", tone=tone, note=None if tone == "good" else state.lower())
+    return Cell(state, tone=tone)
 
 
 def _tell_router(found: dict[str, Any]) -> None:

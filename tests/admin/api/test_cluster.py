@@ -14,7 +14,7 @@ from admin.cluster.states import GONE
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopic
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.house import GATEWAY, ROUTER, SINK, PlayedParts
+from tests.admin.cluster.house import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, PlayedParts
 
 REQUESTS = "tbmq.client.session.event.request"
 ROUTES = [
@@ -90,6 +90,18 @@ def test_sinks(admin, played):
     played.states.clock.now += 60
     assert admin.delete("/sinks/sluicemq-sink").status_code == 204
     assert admin.get("/sinks").json() == []
+
+
+def test_routers(admin, played):
+    played.states.say(ACTIVE, STANDBY)
+    listed = admin.get("/routers").json()
+    assert [(one["router_id"], one["is_active"]) for one in listed] == [("east", True), ("west", False)]
+    assert admin.get("/router").json()["router_id"] == "east"
+    assert admin.delete("/routers/other").status_code == 404
+    assert admin.delete("/routers/west").status_code == 409
+    played.states.clock.now += 60
+    assert admin.delete("/routers/west").status_code == 204
+    assert played.states.forgotten == [b"router/west"]
 
 
 def test_nodes(admin: TestClient, played: PlayedParts) -> None:

@@ -21,7 +21,17 @@ from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, SINK, PlayedParts
+from tests.admin.cluster.house import (
+    ACTIVE,
+    COORDINATOR,
+    EDGE,
+    GATEWAY,
+    NOW,
+    ROUTER,
+    SINK,
+    STANDBY,
+    PlayedParts,
+)
 
 
 def shown(played: PlayedParts, width: int = 80) -> list[str]:
@@ -144,6 +154,19 @@ def test_a_dead_sink_is_a_warning_until_it_is_forgotten(monkeypatch):
     played.states.say(GATEWAY, ROUTER)
     assert "Sink sluicemq-sink has not reported for 60 s" in run(played, monkeypatch, "--once")[1]
     assert run(played, monkeypatch, "--forget-sink", SINK.name)[0] == 0
+    assert run(played, monkeypatch, "--once")[0] == 0
+
+
+def test_routers_and_spools(monkeypatch):
+    played = PlayedParts()
+    played.states.say(GATEWAY, EDGE, ACTIVE, STANDBY)
+    lines = [" ".join(line.split()) for line in shown(played)]
+    assert {"east active", "west standby"} <= set(lines)
+    assert "spool edge1: 1,200 messages, 3.0 MiB of 1.0 GiB, oldest 2 min" in lines
+    played.states.clock.now += 60
+    played.states.say(GATEWAY, EDGE, ACTIVE)
+    assert run(played, monkeypatch, "--once")[0] == 1
+    assert run(played, monkeypatch, "--forget-router", "west")[0] == 0
     assert run(played, monkeypatch, "--once")[0] == 0
 
 

@@ -15,7 +15,15 @@ from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.state_record import GatewayState, Latency, Rates, RouterSeen, RouterState, SinkState
+from contracts.state_record import (
+    GatewayState,
+    Latency,
+    Rates,
+    RouterSeen,
+    RouterState,
+    SinkState,
+    SpoolState,
+)
 
 NOW = 1_700_000_000.0
 GATEWAY = GatewayState(
@@ -23,9 +31,18 @@ GATEWAY = GatewayState(
     subscriptions=3, messages=Rates(10.0, 20.0, 0.5),
     router=RouterSeen(4, (7, 9), Latency(1.0, 2.0, 3.0, 4), 0, 5, (95, 100)), counters={"publishes": 5},
 )  # fmt: skip
-EDGE = replace(GATEWAY, node="edge1", role="edge", coordinator="co1", router=RouterSeen())
+EDGE = replace(
+    GATEWAY,
+    node="edge1",
+    role="edge",
+    coordinator="co1",
+    router=RouterSeen(),
+    spool=SpoolState(1200, 3 << 20, 1 << 30, 120.0),
+)
 COORDINATOR = GatewayState("co1", round(1000 * NOW), 5.0, "b3", 1, router=GATEWAY.router, role="coordinator")
 ROUTER = RouterState(round(1000 * NOW), 5.0, "b2", 1, "running", generation=4, routed=(90, 90))
+ACTIVE = replace(ROUTER, router_id="east", has_stable_id=True)
+STANDBY = replace(ACTIVE, router_id="west", state="standby", is_active=False, generation=5)
 SINK = SinkState("sluicemq-sink", round(1000 * NOW), 5.0, 1, "running")
 
 

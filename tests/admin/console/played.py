@@ -27,7 +27,7 @@ from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, ROUTER, SINK, PlayedParts
+from tests.admin.cluster.house import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, PlayedParts
 
 SECONDS_BETWEEN = 2.0
 """So often do parts say how they are."""
@@ -86,7 +86,7 @@ def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[Failin
         counters={"connects": 31, "publishes": 912_345, "deliveries": 1_824_690, "dropped_slow": 3, "refused": 2},
     )  # fmt: skip
     router = replace(
-        ROUTER, started_at_ms=began_ms, version="0.1.0", trigger="realtime", rollover_seconds=60.0, generation=4,
+        ACTIVE, started_at_ms=began_ms, version="0.1.0", trigger="realtime", rollover_seconds=60.0, generation=4,
         generation_started_at_ms=began_ms + 240_000, rollovers=3, shapes=4, last_rollover_ms=840,
     )  # fmt: skip
     listeners = {"tcp": "127.0.0.1:1884", "ws": "127.0.0.1:8085"}
@@ -104,6 +104,7 @@ def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[Failin
             replace(gateway, at_ms=at_ms, messages=rates, failing=failing, unauthenticated_listeners=exposed),
             replace(other, at_ms=at_ms, messages=Rates(60.0 + number % 4, 118.0 + number % 9, 0.0)),
             replace(router, at_ms=at_ms, failing=failing),
+            replace(STANDBY, at_ms=at_ms, started_at_ms=began_ms, version="0.1.0"),
             replace(SINK, at_ms=at_ms, failing=failing),
         )
         if stop.wait(SECONDS_BETWEEN):

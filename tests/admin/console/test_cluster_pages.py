@@ -130,12 +130,15 @@ def test_the_history_and_the_cluster(visit: Visit) -> None:
     page.get_by_role("link", name="gw1").click()
     expect(page.get_by_text("Counted since it started")).to_be_visible()
     for node, shown, hidden in (
-        ("edge1", "Listens", "view of the router"),
+        ("edge1", "1,200 messages", "view of the router"),
         ("co1", "view of the router", "Listens"),
     ):
         visitor.go(f"/node?name={node}")
         expect(page.get_by_text(shown)).to_be_visible()
         expect(page.get_by_text(hidden)).to_have_count(0)
+    visitor.go("/router")
+    expect(visitor.row("east")).to_contain_text("Active")
+    expect(visitor.row("west")).to_contain_text("Standby")
     visitor.go("/kafka-topics")
     page.get_by_label("Search by name").fill("tbmq.msg.all")
     visitor.button("Settings: tbmq.msg.all").click()
@@ -161,7 +164,7 @@ def test_authentication_providers(visit: Visit) -> None:
 def test_failing_components(visit):
     visitor = visit(Role.VIEWER)
     page = visitor.page
-    for component in ("Gateway gw1", "The router", "Sink sluicemq-sink"):
+    for component in ("Gateway gw1", "Router east", "Sink sluicemq-sink"):
         expect(page.get_by_text(f"{component} fails its work check: it has stalled.")).to_be_visible()
     expect(page.get_by_text("0.0.0.0:1883 without authentication")).to_be_visible()
     expect(page.get_by_text("Failing", exact=True)).to_be_visible()

@@ -1,0 +1,62 @@
+"""Which router is shown as active, and which ones cause warnings."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from admin.cluster.overview import overview
+from contracts import state_record
+from contracts.errors import RecordError
+from tests.admin.cluster.house import ACTIVE, GATEWAY, ROUTER, STANDBY, PlayedStates
+
+SUCCESSOR = replace(STANDBY, state="running", is_active=True, generation=6)
+
+
+@pytest.fixture
+def states():
+    return PlayedStates()
+
+
+def shown(states, *reports, after=0):
+    states.clock.now += after
+    states.say(GATEWAY, *reports)
+    found = overview(states.view, None)
+    return {one.router_id: "active" if one.is_active else one.state for one in found.routers}, found.warnings
+
+
+def test_a_takeover_after_a_crash(states):
+    assert shown(states, ACTIVE, STANDBY) == ({"east": "active", "west": "standby"}, [])
+    assert overview(states.view, None).router.generation == ACTIVE.generation
+    assert shown(states, SUCCESSOR, after=3) == ({"east": "superseded", "west": "active"}, [])
+    roles, [warning] = shown(states, SUCCESSOR, after=30)
+    assert roles == {"east": "silent", "west": "active"}
+    assert "--forget-router east" in warning
+    assert shown(states, ACTIVE, after=1)[0] == {"east": "superseded", "west": "active"}
+
+
+def test_a_stopped_router_is_a_warning_until_another_is_active(states):
+    _, warnings = shown(states, replace(ACTIVE, state="stopped"), STANDBY)
+    assert warnings == ["Router east is stopped.", "No router is active: see the standby's log."]
+    assert shown(states, SUCCESSOR) == ({"east": "stopped", "west": "active"}, [])
+
+
+@pytest.mark.parametrize("is_stable", [True, False])
+def test_a_new_router_replaces_a_dead_one_without_a_stable_id(states, is_stable):
+    shown(states, replace(ACTIVE, has_stable_id=is_stable))
+    assert "east" in shown(states, SUCCESSOR, after=60)[0]
+    roles, warnings = shown(states, replace(STANDBY, router_id="new", started_at_ms=ACTIVE.at_ms + 1))
+    assert ("east" in roles) == bool(warnings) == is_stable
+
+
+def test_the_shared_key_lists_only_a_router_of_an_earlier_version(states):
+    old = {"at_ms": ROUTER.at_ms, "interval_s": 5, "boot": "b", "started_at_ms": 1, "state": "running"}
+    states.view.take(b"router", json.dumps(old).encode(), is_new=True)
+    assert shown(states) == ({"": "active"}, [])
+    states.view.take(b"router", state_record.encode(ACTIVE)[1], is_new=True)
+    assert [state for state, _ in states.view.routers()] == []
+
+
+def test_a_state_must_match_its_key():
+    with pytest.raises(RecordError, match="does not match"):
+        state_record.decode(b"router/west", state_record.encode(ACTIVE)[1])
