@@ -11,6 +11,7 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from contracts import router_record
 from contracts.application_shares import share_target
 from contracts.errors import ContractError, TopicError
 from contracts.topics import parse_share
@@ -231,6 +232,11 @@ class KafkaTopics:
         """Periodic status reports of the nodes and the router: compacted."""
         return f"{self.prefix}.sys.state"
 
+    @property
+    def router(self) -> str:
+        """The routers' generation numbers, position and heartbeats: compacted."""
+        return f"{self.prefix}.sys.router"
+
     def shared(
         self,
         publish_partitions: int = 4,
@@ -305,7 +311,12 @@ class KafkaTopics:
                 compacted | {"segment.bytes": str(1 << 20), "min.cleanable.dirty.ratio": "0.1"},
             ),
             *self.of_coordinators(session_partitions, persisted_partitions),
+            self.of_router(),
         ]
+
+    def of_router(self) -> KafkaTopic:
+        """The topic of `router`; a router creates it if it is missing."""
+        return KafkaTopic(self.router, len(router_record.PARTITIONS), dict(_COMPACTED))
 
     def of_coordinators(self, intake_partitions: int, persisted_partitions: int) -> list[KafkaTopic]:
         """The shared topics that release 0.1.0 did not have; a coordinator creates them if they are missing."""

@@ -15,5 +15,5 @@ def check_router_access(kafka: Kafka, topics: KafkaTopics) -> None:
     Raises:
         KafkaAccessError: Kafka rejects the client.
     """
-    both = [topics.publishes, topics.persisted, topics.shares]
+    both = [topics.publishes, topics.persisted, topics.shares, topics.router]
     check_access(kafka, read=[*both, topics.subscriptions], write=[*both, topics.states])

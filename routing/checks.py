@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from routing.chronicle import STANDBY
 from routing.supervision import Supervisor
 from routing.watchdog import Watchdog
 from telemetry.health import Check, Failure
@@ -12,6 +13,8 @@ REPORT_SECONDS = 30.0
 """A shorter delay, as in a start or a leader election, stays out of the state record."""
 REPORT_ROLLOVERS = 3
 """So do fewer consecutive failed rollovers."""
+HEARTBEAT_SECONDS = 5.0
+"""A standby without a heartbeat for this long could not take over."""
 _TOPICS_SHOWN = 5
 
 
@@ -24,7 +27,13 @@ def readiness_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Ch
     """The checks of `/health/ready`."""
 
     def query() -> Failure | None:
-        return Failure("no query is running; messages wait in Kafka") if supervisor.query is None else None
+        if supervisor.chronicle.state == STANDBY:
+            return _standby_failure(supervisor)
+        if supervisor.query is None:
+            return Failure("no query is running; messages wait in Kafka")
+        return (
+            None if supervisor.election.is_won else Failure("the router is neither active nor a standby yet")
+        )
 
     return {"query": query, "routing": lambda: watchdog.routing}
 
@@ -33,12 +42,14 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
     """The checks in the state record, which `sluicemq status` and the console show."""
 
     def routing() -> Failure | None:
+        if supervisor.chronicle.state == STANDBY:
+            return _standby_failure(supervisor)
         failure = watchdog.routing
         is_lasting = failure is not None and time.time() - (failure.since or 0.0) >= REPORT_SECONDS
         return watchdog.stalled or (failure if is_lasting else None)
 
     def targets() -> Failure | None:
-        if not (paused := sorted(supervisor.plan.generation.paused)):
+        if supervisor.chronicle.state == STANDBY or not (paused := sorted(supervisor.plan.generation.paused)):
             return None
         more = f" and {len(paused) - _TOPICS_SHOWN} more" if len(paused) > _TOPICS_SHOWN else ""
         return Failure(
@@ -47,8 +58,15 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
 
     def rollover() -> Failure | None:
         chronicle = supervisor.chronicle
-        if chronicle.failed_rollovers < REPORT_ROLLOVERS:
+        if chronicle.state == STANDBY or chronicle.failed_rollovers < REPORT_ROLLOVERS:
             return None
         return Failure(f"rollovers keep failing: {chronicle.last_failure}")
 
     return {"routing": routing, "targets": targets, "rollover": rollover}
+
+
+def _standby_failure(supervisor: Supervisor) -> Failure | None:
+    ticked_at = supervisor.election.ticked_at
+    if ticked_at is not None and time.monotonic() - ticked_at < HEARTBEAT_SECONDS:
+        return None
+    return Failure("the standby cannot take over: Kafka or its JVM does not respond")

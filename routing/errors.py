@@ -7,7 +7,7 @@ RoutingError
 ├── MomentError         a place in a log was not said, or is not there
 ├── ChangeError         a change to the table, for a what-if, is none
 ├── ReplayError         a replay's options don't fit together, or not what it began with
-├── CheckpointError     the checkpoint is damaged or not writable; names the file
+├── CheckpointError     the stored position is damaged or does not match Kafka
 ├── QueryError          a query stalled or became obsolete; the supervisor replaces it
 ├── RouterFailedError   the query failed again and again
 └── HooksError          the hooks' configuration, or a hook, is wrong; names the file and what to change
@@ -43,7 +43,7 @@ class ReplayError(RoutingError):
 
 
 class CheckpointError(RoutingError):
-    """The checkpoint is damaged, cannot be written, or does not match Kafka."""
+    """The stored position is damaged or does not match Kafka."""
 
 
 class QueryError(RoutingError):

@@ -2,7 +2,7 @@
 
 Run it with spark-submit, or as `python -m routing.job`; spark-defaults.conf has the settings that it needs. It reads
 `tbmq.msg.all`, joins each message against the subscription table, writes routed records, and goes on whatever single
-Kafka topic or record is in its way. It prints `ROUTER STARTED` when the query runs; SIGTERM ends it in order.
+Kafka topic or record is in its way. One router is active and any others stand by; SIGTERM hands over and exits.
 """
 
 from __future__ import annotations
@@ -17,22 +17,24 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from py4j.protocol import Py4JError  # type: ignore[import-untyped]
-from pyspark.sql import SparkSession
+from pyspark import SparkFiles
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from configuration.arguments import parse_configured
 from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics, validate_node
 from contracts.topics import Shape
 from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from kafkaio.errors import KafkaIOError
 from routing.access import check_router_access
 from routing.connection_options import connection_options
+from routing.election import Election
 from routing.errors import HooksError, RoutingError
-from routing.generations import GenerationFolder
+from routing.heartbeats import Heartbeats
 from routing.hooks.hooks import Hooks
+from routing.jvm import JVM_ERRORS, Jvm
 from routing.observed import observed
 from routing.pipeline import route
 from routing.planning import QueryPlan
@@ -40,12 +42,15 @@ from routing.records import stream_publishes, write_records
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
 from routing.size_guard import size_limits
 from routing.supervision import Supervisor
+from routing.transforms.old_markers import drop_old_markers
 from routing.transforms.routed import Backlog
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 
 STARTED = "ROUTER STARTED"
-"""The line on standard output that tells that messages are being routed."""
+"""Printed once on standard output, when the router routes or is ready to take over."""
+ACTIVE, STANDING_BY = "ROUTER ACTIVE", "ROUTER STANDBY"
+"""Printed whenever it has assumed one of the roles."""
 
 SHORTEST_BATCH_SECONDS = 5
 """Spark's own limit for a real-time batch."""
@@ -61,7 +66,7 @@ class Settings:
     """What the command line says."""
 
     kafka: Kafka
-    checkpoint: str
+    checkpoint: str | None
     trigger: str
     batch_seconds: int
     topics: KafkaTopics
@@ -69,6 +74,7 @@ class Settings:
     rollover: str = "seamless"
     hooks_file: Path | None = None
     telemetry: TelemetrySettings = field(default_factory=TelemetrySettings)
+    router_id: str | None = None
 
     @property
     def rollover_seconds(self) -> float | None:
@@ -87,7 +93,16 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="routing.job", description="Route MQTT messages to gateways.")
     add_kafka_options(parser)
-    parser.add_argument("--checkpoint", required=True, metavar="DIR", help="where the router keeps its place")
+    parser.add_argument(
+        "--checkpoint",
+        metavar="DIR",
+        help="a checkpoint of release 0.1.0; read only if Kafka has no position yet",
+    )
+    parser.add_argument(
+        "--router-id",
+        metavar="NAME",
+        help="this router's name in status reports (default: host name and process id)",
+    )
     parser.add_argument(
         "--trigger",
         choices=("realtime", "microbatch", "available-now"),
@@ -125,6 +140,8 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         parser.error(f"--batch-seconds: write a number from {SHORTEST_BATCH_SECONDS} up")
     try:
         topics = KafkaTopics(given.topic_prefix)
+        if given.router_id:
+            validate_node(given.router_id)
     except ContractError as error:
         parser.error(str(error))
     return Settings(
@@ -137,6 +154,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         rollover=given.rollover,
         hooks_file=given.hooks,
         telemetry=parsed_telemetry(parser, given),
+        router_id=given.router_id,
     )
 
 
@@ -160,7 +178,7 @@ def load_hooks(spark: SparkSession, settings: Settings) -> Hooks | None:
 def start_query(
     spark: SparkSession, settings: Settings, plan: QueryPlan, hooks: Hooks | None = None
 ) -> StreamingQuery:
-    """Start a generation's query; it goes on from its checkpoint if it has one."""
+    """Start a generation's query."""
     generation = plan.generation
     publishes = stream_publishes(
         spark,
@@ -169,18 +187,9 @@ def start_query(
         bounded=settings.trigger != "realtime",
         offsets=generation.starts,
     )
-    routes = (
-        spark.read.format(MqttRoutes.name())
-        .options(**connection_options(settings.kafka))
-        .option("check_access", "false")
-        .option("topic_prefix", settings.topics.prefix)
-        .option("snapshot_dir", str(settings.snapshot_dir))
-        .option("shapes", join_shapes(plan.shapes))
-        .load()
-    )
     records = route(
-        publishes,
-        routes,
+        drop_old_markers(publishes, plan.source_ends or {}),
+        _read_routes(spark, settings, plan.shapes),
         sorted(plan.shapes, key=lambda shape: shape.text),
         settings.topics,
         generation.number,
@@ -189,10 +198,13 @@ def start_query(
         hooks,
         Backlog(generation.resumed, generation.offsets or {}) if generation.resumed else None,
         size_limits(settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard),
+        plan.source_ends,
     )
-    checkpoint = GenerationFolder(settings.checkpoint).checkpoint(generation)
+    checkpoint = plan.checkpoint or Path(
+        settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)
+    )
     # As a URI: a cluster's default file system may be another than the one that is mounted here.
-    writer = write_records(records, settings.kafka, Path(checkpoint).absolute().as_uri())
+    writer = write_records(records, settings.kafka, checkpoint.absolute().as_uri())
     writer = writer.option("kafka.client.id", plan.producer_id)
     match settings.trigger:
         case "realtime":
@@ -202,6 +214,47 @@ def start_query(
         case _:
             writer = writer.trigger(availableNow=True)
     return writer.start()
+
+
+def _read_routes(spark: SparkSession, settings: Settings, shapes: frozenset[Shape]) -> DataFrame:
+    return (
+        spark.read.format(MqttRoutes.name())
+        .options(**connection_options(settings.kafka))
+        .option("check_access", "false")
+        .option("topic_prefix", settings.topics.prefix)
+        .option("snapshot_dir", str(settings.snapshot_dir))
+        .option("shapes", join_shapes(shapes))
+        .load()
+    )
+
+
+def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks | None) -> Supervisor:
+    def is_alive() -> bool:
+        if not jvm.is_alive():
+            supervisor.stop()  # an idle standby would not notice
+        return not jvm.is_gone
+
+    def keep_warm() -> None:
+        _read_routes(spark, settings, frozenset()).write.format("noop").mode("append").save()
+
+    is_contested = settings.trigger != "available-now"
+    election = Election(is_contested=is_contested)
+    heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
+    supervisor = Supervisor(
+        start=lambda plan: start_query(spark, settings, plan, hooks),
+        started=lambda: _say(sys.stdout, STARTED),
+        kafka=settings.kafka,
+        topics=settings.topics,
+        snapshot_dir=settings.snapshot_dir,
+        checkpoint=settings.checkpoint,
+        rollover_seconds=settings.rollover_seconds,
+        scratch=Path(SparkFiles.getRootDirectory()),  # in spark.local.dir; Spark removes it
+        election=election,
+        heartbeats=heartbeats.running if is_contested else contextlib.nullcontext,
+        role_changed=lambda is_active: _say(sys.stdout, ACTIVE if is_active else STANDING_BY),
+        keep_warm=keep_warm,
+    )
+    return supervisor
 
 
 def join_shapes(shapes: frozenset[Shape]) -> str:
@@ -233,24 +286,22 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _say(sys.stderr, f"The router has not started: {error}")
         spark.stop()
         return 1
-    supervisor = Supervisor(
-        start=lambda plan: start_query(spark, settings, plan, hooks),
-        started=lambda: _say(sys.stdout, STARTED),
-        kafka=settings.kafka,
-        topics=settings.topics,
-        snapshot_dir=settings.snapshot_dir,
-        checkpoint=settings.checkpoint,
-        rollover_seconds=settings.rollover_seconds,
-    )
+    jvm = Jvm(spark)
+    supervisor = _supervisor(spark, jvm, settings, hooks)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: supervisor.stop())
     try:
-        with observed(supervisor, settings.trigger, settings.telemetry.listen):
+        with (
+            jvm.forwarding_sigterm(supervisor.stop),
+            observed(supervisor, jvm, settings.trigger, settings.telemetry.listen, settings.router_id),
+        ):
             supervisor.run()
+        if jvm.is_gone:
+            raise ConnectionError
     except (RoutingError, KafkaIOError) as error:
         _say(sys.stderr, f"The router has stopped: {error}")
         return 1
-    except (Py4JError, ConnectionError, EOFError):
+    except JVM_ERRORS:
         _say(sys.stderr, "The router has stopped: its Spark JVM is gone; start it again.")
         return 1
     except OSError as error:
@@ -261,7 +312,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         return 1
     finally:
-        with contextlib.suppress(Py4JError, ConnectionError, EOFError):
+        with contextlib.suppress(*JVM_ERRORS):
             spark.stop()
     return 0
 

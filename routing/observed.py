@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 
 from routing.checks import liveness_checks, readiness_checks, reported_checks
 from routing.chronicle import FAILED
+from routing.jvm import Jvm
 from routing.metrics import PREFIX, last_progress
 from routing.supervision import Supervisor
 from routing.telling import Telling, describe
@@ -20,7 +21,9 @@ from telemetry.server import serving
 
 
 @contextmanager
-def observed(supervisor: Supervisor, trigger: str, address: Address | None) -> Iterator[None]:
+def observed(
+    supervisor: Supervisor, jvm: Jvm, trigger: str, address: Address | None, router_id: str | None
+) -> Iterator[None]:
     """Monitor the router for the length of the block, and serve HTTP if there is an address.
 
     Raises:
@@ -37,8 +40,8 @@ def observed(supervisor: Supervisor, trigger: str, address: Address | None) -> I
         finally:
             os._exit(1)  # the main thread may be blocked in the JVM
 
-    watchdog = Watchdog(supervisor, give_up)
-    state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)))
+    watchdog = Watchdog(supervisor, give_up, awaits_jvm=lambda: jvm.is_awaited)
+    state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)), router_id)
     reporter = Telling(supervisor.kafka, supervisor.topics.states, state, supervisor.chronicle.changed)
     registry = supervisor.metrics.registry
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))

@@ -137,7 +137,7 @@ class Passage:
         """
         try:
             if nodes := self._nodes():
-                self._prove({min(nodes)}, generation, seconds)
+                self._prove({min(nodes - self._edges() or nodes)}, generation, seconds)
         except _SilenceError:
             return False
         return True
@@ -156,6 +156,13 @@ class Passage:
 
     def _nodes(self) -> set[str]:
         return set(filter(self._is_node, self._targets()))
+
+    def _edges(self) -> set[str]:
+        """The downlinks of remote edges, whose links may be slow or metered."""
+        uplink, downlink = self.topics.uplink_prefix, self.topics.downlink_prefix
+        return {
+            downlink + name.removeprefix(uplink) for name in self._offsets.topics() if name.startswith(uplink)
+        }
 
     def _is_node(self, name: str) -> bool:
         return name.startswith(self.topics.downlink_prefix)
@@ -253,7 +260,7 @@ class Passage:
         topic = str(message.topic())
         try:
             if not self._is_node(topic):
-                # No other generation runs that could answer it, and nobody else asks.
+                # Any generation's answer is a proof: each writes without gaps from a proven position.
                 route = decode_route(headers)
                 return topic, message.partition() or 0, route.partition, route.offset
             answer = probe_record.decode_answer(headers)

@@ -1,4 +1,4 @@
-"""Decides where the next query starts and which target topics it skips, and records that in the checkpoint."""
+"""Decides where the next query starts and which target topics it skips, and stores the position."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import contextlib
 import logging
 import secrets
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -13,11 +14,12 @@ from pathlib import Path
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
 from kafkaio import Kafka
-from routing.checkpoints import committed_offsets
+from routing.checkpoints import committed_offsets, position_on_disk
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
 from routing.failures import Failure
-from routing.generations import FIRST, Generation, GenerationFolder, SourceOffsets
+from routing.generations import FIRST, Generation, Position, SourceOffsets
 from routing.metrics import RouterMetrics
+from routing.router_log import RouterLog
 from routing.routes.kafka import RouteLog
 from routing.survey import survey_table
 from routing.target_watch import TargetWatch
@@ -49,6 +51,10 @@ class QueryPlan:
     producer_id: str = field(default_factory=_new_producer_id)
     """The sink's `client.id`. Spark shares one producer among queries with equal options and flushes all of it after
     each batch, so only a new id gets rid of records that cannot be delivered."""
+    source_ends: SourceOffsets | None = None
+    """The end offsets of `tbmq.msg.all` just before the table was surveyed."""
+    checkpoint: Path | None = None
+    """Scratch space for Spark. No other query ever uses it."""
 
     @property
     def skipped(self) -> frozenset[str]:
@@ -64,50 +70,78 @@ class Planner:
         kafka: Kafka,
         topics: KafkaTopics,
         snapshot_dir: Path,
-        folder: GenerationFolder,
+        scratch: Path,
         metrics: RouterMetrics,
+        may_store: Callable[[], bool] = lambda: True,
     ) -> None:
         self._topics = topics
-        self._folder = folder
+        self._scratch = scratch
+        self._may_store = may_store
+        self._router_log = RouterLog(kafka, topics)
+        self._saved = Generation(0, None)
         self._metrics = metrics
         self._survey = partial(survey_table, kafka, topics, snapshot_dir)
         self._source = RouteLog(kafka, topics.publishes)
         self._subscriptions = RouteLog(kafka, topics.subscriptions)
         self._surveyed_records = 0
-        self._quarantine = folder.quarantine()
+        self._quarantine = frozenset[str]()
         self._exact_guard = False
         self._refresh_at = 0.0
         self.targets = TargetWatch(kafka, topics)
 
+    def prepare(self, old_checkpoint: str | None) -> None:
+        """Check that Kafka is ready, create the router's topic, and migrate a checkpoint if Kafka has no position."""
+        self._subscriptions.ends()
+        self._source.ends()
+        self._router_log.create()
+        if not old_checkpoint or self._router_log.load() is not None:
+            return
+        if position := position_on_disk(Path(old_checkpoint), self._source.topic):
+            self._verify_source(position.generation, f"the checkpoint {old_checkpoint}")
+            self._router_log.store(position)
+            _log.info("Migrated the checkpoint %s to %s", old_checkpoint, self._topics.router)
+
     def restart(self, previous: QueryPlan) -> QueryPlan:
-        """Plan a query while none runs. It continues the recorded generation if nothing has changed.
+        """Plan a query from the stored position, while this router runs none.
 
         Raises:
-            CheckpointError: The checkpoint is unusable, or does not belong to this `tbmq.msg.all`.
+            CheckpointError: The position is invalid, or does not belong to this `tbmq.msg.all`.
         """
-        current = self._folder.current()
-        reached = current.advance(self._committed(current))
-        topic_id = self._verify_source(reached)
-        plan = self._plan(previous, reached)
-        is_unchanged = plan.generation == reached.advance(dict.fromkeys(plan.generation.offsets or (), 0))
-        generation = current if is_unchanged else replace(plan.generation, number=current.number + 1)
-        plan = self._record(
-            replace(plan, producer_id=_new_producer_id()), replace(generation, topic_id=topic_id)
-        )
-        self._folder.forget(generation)
-        return plan
+        position = self._router_log.load() or Position(previous.generation)
+        if position.generation.offsets is None:
+            _log.warning(
+                "%s has no position; routing %s from its start", self._topics.router, self._source.topic
+            )
+        topic_id = self._verify_source(position.generation, f"the position in {self._topics.router}")
+        self._quarantine |= position.quarantine
+        plan = self._plan(previous, replace(position.generation, topic_id=topic_id))
+        return self._claim(replace(plan, producer_id=_new_producer_id()))
 
     def succeed(self, running: QueryPlan, proven: SourceOffsets | None) -> QueryPlan:
         """Plan a generation to take over from a running one.
 
         Args:
             running: The plan of that one.
-            proven: How far it has written to all topics that it does not skip; by default, its last commit.
+            proven: How far it has written to all topics that it does not skip; by default, as far as is known.
         """
-        plan = self._plan(running, running.generation.advance(proven or self._committed(running.generation)))
+        plan = self._plan(running, self._reached(running, proven))
         if plan.skipped - running.skipped:
             plan = replace(plan, producer_id=_new_producer_id())
-        return self._record(plan, replace(plan.generation, number=self._folder.current().number + 1))
+        return self._claim(plan)
+
+    def save(self, running: QueryPlan, proven: SourceOffsets | None = None) -> None:
+        """Store the progress of a query, if it has made any. The arguments are those of `succeed`."""
+        reached = self._reached(running, proven)
+        if reached == self._last_saved(running) or not self._may_store():
+            return
+        if running.missing and running.missing & self._source.existing_topics():
+            return  # only the next plan knows where the backlog of a recreated topic starts
+        self._router_log.store(Position(reached, running.quarantine))
+        self._saved = reached
+
+    def unsaved_records(self, running: QueryPlan) -> int:
+        """How many records a successor would have to read again."""
+        return sum(self._source.ends().values()) - sum((self._last_saved(running).offsets or {}).values())
 
     def is_outdated(self, plan: QueryPlan) -> bool:
         """Whether a target topic has become unavailable or has returned. Cheap enough to call in a loop."""
@@ -149,10 +183,13 @@ class Planner:
         return False
 
     def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
+        starts, ends = (
+            self._source.starts(),
+            self._source.ends(),
+        )  # before the survey, or a fence could be skipped
         survey = self._survey()
         self._metrics.surveyed(survey)
         self._surveyed_records = sum(survey.versions.values())
-        starts = self._source.starts()
         applications = {name for name in survey.topics if name.startswith(self._topics.application_prefix)}
         suspects = self._quarantine | applications
         self.targets.retain(previous.missing)
@@ -184,13 +221,18 @@ class Planner:
             generation,
             suspects - existing,
             previous.producer_id,
+            ends,
         )
 
     def _to_pause(self, generation: Generation) -> frozenset[str]:
         return self.targets.outages | self.targets.unavailable.intersection(generation.paused)
 
-    def _committed(self, generation: Generation) -> SourceOffsets:
-        return committed_offsets(Path(self._folder.checkpoint(generation)), self._source.topic)
+    def _last_saved(self, running: QueryPlan) -> Generation:
+        return self._saved if self._saved.number == running.generation.number else running.generation
+
+    def _reached(self, running: QueryPlan, proven: SourceOffsets | None) -> Generation:
+        committed = committed_offsets(running.checkpoint, self._source.topic) if running.checkpoint else {}
+        return self._last_saved(running).advance(proven or committed)
 
     def _retained(self, offsets: SourceOffsets, starts: SourceOffsets, target: str) -> SourceOffsets:
         """Move offsets up to the log's start. Below it, a real-time task fails or, at offset 0, waits forever."""
@@ -203,7 +245,7 @@ class Planner:
             )
         return {number: max(start, offsets.get(number, start)) for number, start in starts.items()}
 
-    def _verify_source(self, reached: Generation) -> str:
+    def _verify_source(self, reached: Generation, origin: str) -> str:
         """Return the source's topic id, unless its offsets have gone back."""
         _, topic_id = self._source.identity()
         try:
@@ -217,20 +259,19 @@ class Planner:
                     self._source.bounds(number, offset)
         except LogTruncatedError as error:
             raise CheckpointError(
-                f"the checkpoint {self._folder.path} does not match Kafka: {error}. New messages would be skipped or "
-                "dropped as duplicates. Check --kafka and --checkpoint, or remove the checkpoint: "
-                'see "Kafka lost data" in docs/operations.md.'
+                f"{origin} does not match Kafka: {error}. New messages would be skipped or "
+                'dropped as duplicates. Check --kafka and --checkpoint, or see "Kafka lost data" in docs/operations.md.'
             ) from None
         return topic_id
 
-    def _record(self, plan: QueryPlan, generation: Generation) -> QueryPlan:
-        if generation != self._folder.current():
-            self._folder.put_in_charge(generation)
-        if plan.quarantine != self._folder.quarantine():
-            self._folder.keep_quarantine(plan.quarantine)
+    def _claim(self, plan: QueryPlan) -> QueryPlan:
+        generation = replace(plan.generation, number=self._router_log.claim())
+        if self._may_store():
+            self._router_log.store(Position(generation, plan.quarantine))
         self._metrics.missing.set(len(plan.missing))
         self._metrics.quarantined.set(len(plan.quarantine) + len(generation.paused))
-        return replace(plan, generation=generation)
+        checkpoint = self._scratch / f"generation-{generation.number}-{secrets.token_hex(4)}"
+        return replace(plan, generation=generation, checkpoint=checkpoint)
 
 
 def _names(topics: frozenset[str]) -> str:

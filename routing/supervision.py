@@ -5,7 +5,8 @@ many subscriptions have changed        → the same, early
 a rollover fails                       → the running generation continues; retry later
 new filter shapes, without rollovers   → restart
 a target topic fails or returns (I11)  → roll over or restart with a new plan (planning.py)
-a damaged or foreign checkpoint        → exit
+another router is active               → stand by (role.py)
+a damaged or foreign position          → exit
 a stall, or any other failure          → restart, a few times
 """
 
@@ -14,7 +15,8 @@ from __future__ import annotations
 import contextlib
 import gc
 import logging
-import threading
+import shutil
+import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -27,15 +29,14 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from routing.access import check_router_access
-from routing.checkpoints import damage_error, damaged_file
 from routing.chronicle import FAILED, RUNNING, STOPPED, WAITING, Chronicle
+from routing.election import Election
 from routing.errors import QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
-from routing.generations import GenerationFolder
 from routing.metrics import RouterMetrics
 from routing.passage import Passage
 from routing.planning import REFRESH_SECONDS, Planner, QueryPlan
-from routing.routes.kafka import RouteLog
+from routing.role import Role
 
 MAX_FAILURES = 5
 """Consecutive failures, with Kafka reachable, before the router exits."""
@@ -51,6 +52,9 @@ SHAPES_SECONDS = 5.0
 """How often a query without rollovers is checked for new shapes."""
 REST_FACTOR = 5
 """After a rollover, an early one waits this many times its duration, so that subscription churn costs bounded CPU."""
+PROOF_RECORDS, PROOF_SECONDS, PROOF_REST_FACTOR = 2_000, 5.0, 20
+"""With a standby, the position is also proven between rollovers, to shorten its replay. That writes to every target, so
+it waits for this many new records, this long, and this many times the duration of the last proof."""
 WATCH_SECONDS = 0.5
 """How often the query is polled."""
 
@@ -64,14 +68,21 @@ class Supervisor:
 
     start: Callable[[QueryPlan], StreamingQuery]
     started: Callable[[], None]
-    """Called once, when the first query runs."""
+    """Called once, when the router is active or a warm standby."""
     kafka: Kafka
     topics: KafkaTopics
     snapshot_dir: Path
-    checkpoint: str
-    """The folder of all generations' checkpoints."""
+    checkpoint: str | None = None
+    """A checkpoint folder to migrate."""
     rollover_seconds: float | None = None
     """The lifetime of a generation; None if the query starts its own batches."""
+    scratch: Path = field(default_factory=lambda: Path(tempfile.gettempdir()))
+    election: Election = field(default_factory=lambda: Election(is_contested=False))
+    heartbeats: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+    """Runs the election."""
+    role_changed: Callable[[bool], None] = lambda _is_active: None
+    keep_warm: Callable[[], None] = lambda: None
+    """Called now and then on a standby."""
     plan: QueryPlan = field(default_factory=QueryPlan)
     query: StreamingQuery | None = None
     """The query that runs `plan`. During a rollover both are the older generation's."""
@@ -79,32 +90,42 @@ class Supervisor:
     """Queries started while no other was routing."""
     stall: str | None = None
     """Set by the watchdog to the reason for a restart; cleared when the query has stopped."""
-    metrics: RouterMetrics = field(default_factory=RouterMetrics)
     chronicle: Chronicle = field(default_factory=Chronicle)
-    _stopping: threading.Event = field(default_factory=threading.Event)
     _announced: bool = False
     _failures: int = 0
     _stale_check_at: float = 0.0
+    _proof_at: float = 0.0
     _known_topics: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._folder = GenerationFolder(self.checkpoint)
-        self._planner = Planner(self.kafka, self.topics, self.snapshot_dir, self._folder, self.metrics)
+        self.metrics = RouterMetrics(self.chronicle)
+        self.role = Role(self.election, self.chronicle, self._announce)
+        self._stopping = self.role.stopping
+        self._planner = Planner(
+            self.kafka,
+            self.topics,
+            self.snapshot_dir,
+            self.scratch,
+            self.metrics,
+            lambda: not self.election.is_lost,
+        )
 
     def stop(self) -> None:
-        """End the running query soon; may be called from a signal handler."""
-        self._stopping.set()
+        """End soon, after a standby has taken over if there is one; may be called from a signal handler."""
+        self.role.leave()
 
     def run(self) -> None:
         """Run until `stop` is called or the query ends by itself.
 
         Raises:
-            CheckpointError: The checkpoint is damaged, read-only, or does not match Kafka.
+            CheckpointError: The position is damaged or does not match Kafka.
             KafkaAccessError: Kafka rejects the router.
             RouterFailedError: The query keeps failing.
         """
         try:
-            self._run()
+            self._await_kafka(self.checkpoint)
+            with self.heartbeats():
+                self._run()
         except BaseException as error:
             self.chronicle.last_failure = str(error)
             self.chronicle.enter(FAILED)
@@ -112,9 +133,12 @@ class Supervisor:
         self.chronicle.enter(STOPPED)
 
     def _run(self) -> None:
-        self._folder.put_in_charge(self._folder.current())  # fails early if the folder is unusable
-        self._await_kafka()
         while not self._stopping.is_set():
+            if self.role.is_superseded:
+                self.plan = QueryPlan(generation=self.plan.generation)  # the rest will be stale
+                gc.collect()  # releases the route table
+                self.role.stand_by(self._keep_warm)
+                continue
             began_at = time.monotonic()
             try:
                 if self._run_once():
@@ -131,11 +155,32 @@ class Supervisor:
         self.cold_starts += 1
         try:
             self._adopt(self._planner.restart(self.plan))
-            return self._watch()
+            if is_done := self._watch():
+                self._planner.save(self.plan)
+            return is_done
         finally:
+            self.election.is_caught_up = False
             query, self.query = self.query, None
-            _stop(query)
+            with contextlib.suppress(RouteTableError):
+                self._planner.save(self.plan)
+            _discard(query, self.plan)
             self.stall = None
+
+    def _announce(self, is_active: bool) -> None:
+        self._announce_start()
+        self.role_changed(is_active)
+
+    def _announce_start(self) -> None:
+        if not self._announced:
+            self._announced = True
+            self.started()
+
+    def _keep_warm(self) -> None:
+        try:
+            self._planner.has_new_shapes(self.plan)  # updates the driver's snapshot
+            self.keep_warm()
+        except _QUERY_ERRORS as error:
+            _log.warning("The standby cannot refresh its route table: %s", Failure.of(error).summary)
 
     def _start(self, plan: QueryPlan) -> StreamingQuery:
         query = self.start(plan)
@@ -153,14 +198,15 @@ class Supervisor:
         interval = self.rollover_seconds or SHAPES_SECONDS
         due_at, retry_at = time.monotonic() + interval, 0.0
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
-            if self._stopping.is_set():
+            if self.role.is_over:
                 return False
             if self.stall:
                 raise QueryError(self.stall)
-            if not self._announced and query.status["isTriggerActive"]:
-                self._announced = True
-                self.started()
+            self._follow_role(query)
+            if not self.election.is_won or self._stopping.is_set():
+                continue
             self.chronicle.enter(RUNNING)
+            self._save_progress(query)
             is_outdated = self._planner.is_outdated(self.plan)
             if time.monotonic() < (retry_at if is_outdated else due_at) and not self._is_table_stale():
                 continue
@@ -179,6 +225,28 @@ class Supervisor:
                 continue
             due_at = time.monotonic() + interval
         return True
+
+    def _follow_role(self, query: StreamingQuery) -> None:
+        election = self.election
+        if not election.is_caught_up and query.status["isTriggerActive"]:
+            if election.is_won:
+                self._announce_start()
+            if election.has_met_peer:
+                with self._passage(self.plan, lambda: self._is_interrupted(query)) as passage:
+                    election.is_caught_up = passage.is_live(self.plan.generation.number, SECONDS_TO_PASS)
+            else:
+                election.is_caught_up = election.is_won  # no other router waits for the evidence
+        self.role.follow()
+
+    def _save_progress(self, query: StreamingQuery) -> None:
+        began_at, proven = time.monotonic(), None
+        with contextlib.suppress(RouteTableError):  # the stored position stays valid
+            if self.rollover_seconds and self.election.has_successor and began_at >= self._proof_at:
+                if self._planner.unsaved_records(self.plan) >= PROOF_RECORDS:
+                    proven = self._prove(query)
+                rest = PROOF_REST_FACTOR * (time.monotonic() - began_at) if proven else 0.0
+                self._proof_at = time.monotonic() + max(PROOF_SECONDS, min(rest, self.rollover_seconds))
+            self._planner.save(self.plan, proven)
 
     def _is_table_stale(self) -> bool:
         if self.rollover_seconds is None or time.monotonic() < self._stale_check_at:
@@ -240,12 +308,12 @@ class Supervisor:
                             "a target topic failed or returned before the next generation had caught up"
                         )
         except BaseException:
-            _stop(successor)
+            _discard(successor, plan)
             raise
+        previous = self.plan
         self._adopt(plan)
         self.query = successor
-        _stop(query)
-        self._folder.forget(plan.generation)
+        _discard(query, previous)
         return successor
 
     def _passage(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> contextlib.closing[Passage]:
@@ -254,15 +322,15 @@ class Supervisor:
         )
 
     def _is_interrupted(self, query: StreamingQuery) -> bool:
-        return self._stopping.is_set() or self.stall is not None or not query.isActive
+        return self.role.is_over or self.stall is not None or not query.isActive
 
     def _recover(self, failure: Failure) -> None:
         """Prepare for a restart, or raise if none can help."""
+        if failure.is_fenced:
+            _log.info("Generation %d has ended: %s", self.plan.generation.number, failure.summary)
+            return
         self.metrics.failures.inc()
         self.chronicle.query_ended(failure.summary)
-        checkpoint = Path(self._folder.checkpoint(self.plan.generation))
-        if file := failure.checkpoint_file(self.checkpoint) or damaged_file(checkpoint):
-            raise damage_error(checkpoint, file, failure.summary)
         if self._planner.avoid(failure):
             return
         _log.error("The query failed: %s", failure.summary)
@@ -270,14 +338,15 @@ class Supervisor:
         self._failures += 1
         if self._failures > MAX_FAILURES:
             raise RouterFailedError(f"the query failed {self._failures} times in a row: {failure.summary}")
+        self.election.is_failing = True  # a standby may do better
         self._stopping.wait(BACK_OFF_SECONDS * 2 ** (self._failures - 1))
+        self.election.is_failing = False
 
-    def _await_kafka(self) -> None:
+    def _await_kafka(self, old_checkpoint: str | None = None) -> None:
         """Wait until every partition that the router reads has a leader."""
         while not self._stopping.is_set():
             try:
-                for topic in (self.topics.subscriptions, self.topics.publishes):
-                    RouteLog(self.kafka, topic).ends()
+                self._planner.prepare(old_checkpoint)
                 return
             except RouteTableError as error:
                 self.chronicle.enter(WAITING)
@@ -286,7 +355,9 @@ class Supervisor:
                 check_router_access(self.kafka, self.topics)
 
 
-def _stop(query: StreamingQuery | None) -> None:
+def _discard(query: StreamingQuery | None, plan: QueryPlan) -> None:
     if query is not None:
         with contextlib.suppress(Py4JError, ConnectionError):  # the JVM is gone, and the query with it
             query.stop()
+    if plan.checkpoint:
+        shutil.rmtree(plan.checkpoint, ignore_errors=True)

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from kafkaio import KafkaException
-from routing.chronicle import WAITING
+from routing.chronicle import STANDBY, WAITING
 from routing.passage import Passage
 from routing.supervision import Supervisor
 from telemetry.health import Failure
@@ -29,6 +29,10 @@ START_SECONDS = 600.0
 it this long to load the table."""
 STOP_SECONDS = 30.0
 """How long a stalled query may take to stop."""
+STUCK_SHARE = 1 / 6
+"""After this share of the limit for a stall, a standby is asked to take over. Unlike a restart, that is harmless."""
+HUNG_CHECKS = 18
+"""Consecutive checks that may find the JVM unresponsive while another router answers the markers: about 90 s."""
 
 _log = logging.getLogger(__name__)
 
@@ -41,11 +45,15 @@ class Watchdog:
         supervisor: Supervisor,
         give_up: Callable[[str], None],
         clock: Callable[[], float] = time.monotonic,
+        awaits_jvm: Callable[[], bool] = lambda: False,
     ) -> None:
         """Watch a supervisor; `give_up` gets a reason and must end the process without the main thread's help."""
         self._supervisor = supervisor
         self._give_up = give_up
         self._clock = clock
+        self._awaits_jvm = awaits_jvm
+        self._hung_checks = 0
+        self._reachable_at = clock()
         self._stopping = threading.Event()
         self._passage = self._connect()
         self._output: int | None = None
@@ -71,6 +79,24 @@ class Watchdog:
 
     def check(self) -> None:
         """Send one round of markers, and act on the result."""
+        supervisor = self._supervisor
+        if supervisor.chronicle.state == STANDBY:
+            self.routing = self.stalled = self._output = None
+        else:
+            self._check_routing()
+        if self.routing is None or self._output is not None:
+            self._reachable_at = self._clock()
+        # Without a known output size, Kafka is unavailable, perhaps to this router alone.
+        quiet = self._clock() - (self._reachable_at if self._output is None else self._quiet_since)
+        supervisor.election.is_stuck = self.stalled is not None or quiet >= STUCK_SHARE * self._patience
+
+        lingers = supervisor.role.is_superseded and supervisor.chronicle.state not in (STANDBY, WAITING)
+        is_hung = self.routing is None and (lingers or self._awaits_jvm())
+        self._hung_checks = self._hung_checks + 1 if is_hung else 0
+        if self._hung_checks >= HUNG_CHECKS:
+            self._give_up("its Spark JVM does not respond. Check the driver's memory.")
+
+    def _check_routing(self) -> None:
         plan = self._supervisor.plan
         if self._cold_starts != self._supervisor.cold_starts:
             self._cold_starts, self._starting_since = self._supervisor.cold_starts, self._clock()

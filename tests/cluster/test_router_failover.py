@@ -3,7 +3,7 @@
 import signal
 import time
 from collections import defaultdict
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from confluent_kafka import TopicPartition
@@ -15,7 +15,8 @@ from contracts.probe_record import is_answer
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import decode_route
 from kafkaio.clients import new_admin, new_consumer, new_producer
-from routing.generations import GenerationFolder
+from routing.errors import RouteTableError
+from routing.router_log import RouterLog
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 
@@ -77,7 +78,7 @@ class Traffic:
 def create_topics(kafka):
     """The broker that will be frozen leads every partition."""
     shared = TOPICS.shared(publish_partitions=2, subscription_partitions=2)
-    used = {TOPICS.publishes, TOPICS.subscriptions, TOPICS.states, DOWNLINK}
+    used = {TOPICS.publishes, TOPICS.subscriptions, TOPICS.states, TOPICS.router, DOWNLINK}
     wanted = [
         NewTopic(topic.name, topic.partitions, replica_assignment=[[FROZEN, 2, 3]] * topic.partitions)
         for topic in (*shared, *TOPICS.of_node("n1"))
@@ -89,10 +90,16 @@ def create_topics(kafka):
         created.result()
 
 
+def stored(router_log):
+    while True:
+        with suppress(RouteTableError):  # during the leader election
+            return router_log.load().generation
+
+
 def test_other_targets_continue_and_the_unavailable_one_loses_nothing(secured_cluster, tmp_path):
     kafka = secured_cluster.restricted(TOPICS.prefix)
     create_topics(secured_cluster.connection)
-    folder = GenerationFolder(str(tmp_path / "checkpoint"))
+    router_log = RouterLog(secured_cluster.connection, TOPICS)
     arguments = [
         "--kafka-config",
         str(kafka.config_file),
@@ -101,19 +108,19 @@ def test_other_targets_continue_and_the_unavailable_one_loses_nothing(secured_cl
         "--batch-seconds",
         "5",
     ]
-    arguments += ["--checkpoint", folder.path, "--snapshot-dir", str(tmp_path / "snapshots")]
+    arguments += ["--snapshot-dir", str(tmp_path / "snapshots")]
     with closing(Traffic(secured_cluster.connection)) as traffic:
         traffic.subscribe("c1")
         traffic.subscribe("app1", qos=1, kind="app", target="app1")
         with job_process("routing.job", arguments, tmp_path, submit_environment(tmp_path)):
             traffic.catch_up(APPLICATION)
-            traffic.run_until(lambda: folder.current().number > 1)  # a rollover has just begun
+            traffic.run_until(lambda: stored(router_log).number > 1)  # a rollover has just begun
             secured_cluster.signal(FROZEN, signal.SIGSTOP)
             first_unavailable = traffic.sent
             try:
-                traffic.run_until(lambda: APPLICATION in folder.current().paused)
-                offsets = folder.current().offsets
-                traffic.run_until(lambda: folder.current().offsets != offsets)  # rollovers succeed again
+                traffic.run_until(lambda: APPLICATION in stored(router_log).paused)
+                offsets = stored(router_log).offsets
+                traffic.run_until(lambda: stored(router_log).offsets != offsets)  # rollovers succeed again
                 traffic.catch_up(DOWNLINK)
                 copies = traffic.written[DOWNLINK].count(first_unavailable)
             finally:

@@ -1,5 +1,7 @@
 """What the planner asks of Kafka, answered from fields that a test sets."""
 
+import json
+
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.metadata import Replicas
 from routing.errors import LogTruncatedError, RouteTableError
@@ -19,9 +21,10 @@ class FakeCluster:
         self.start, self.end, self.topic_id = 0, 1_000, "first"
         self.topics = {self.topic: HEALTHY, APP: HEALTHY}
         self.failing_surveys = 0
+        self.position, self.claims = None, 0
         for name in (
             "planning.RouteLog",
-            "supervision.RouteLog",
+            "planning.RouterLog",
             "target_watch.RouteLog",
             "target_watch.Metadata",
         ):
@@ -55,3 +58,27 @@ class FakeCluster:
 
     def setting(self, _name, topics):
         return dict.fromkeys(topics, "2")
+
+    def existing_topics(self):
+        return set(self.topics)
+
+    def create(self):
+        self.topics[TOPICS.router] = HEALTHY
+
+    def claim(self):
+        self.claims += 1
+        return self.claims
+
+    def load(self):
+        return self.position
+
+    def store(self, position):
+        self.position = position
+
+
+def write_commit(checkpoint, offset):
+    """Commit a batch, and plan the next one without committing it."""
+    for name, end in (("offsets/0", offset), ("commits/0", 0), ("offsets/1", offset + 50)):
+        file = checkpoint / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("v1\n{}\n" + json.dumps({TOPICS.publishes: {"0": end}}))

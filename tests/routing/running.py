@@ -47,7 +47,7 @@ def running_router(
     rollover: str = "pause",
     hooks_file: Path | None = None,
 ) -> Iterator[Router]:
-    """Run a router until the block ends; its checkpoint and snapshots are kept in `place`."""
+    """Run a router until the block ends; its files are kept in `place`."""
     settings = Settings(
         broker.bootstrap,
         str(place / "checkpoint"),
@@ -69,6 +69,7 @@ def running_router(
         snapshot_dir=settings.snapshot_dir,
         checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
+        scratch=place / "scratch",
     )
 
     def run() -> None:

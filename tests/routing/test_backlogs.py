@@ -43,7 +43,7 @@ def test_a_backlog_drains_in_bounded_batches(
     broker.flush()
     came: list[int] = []
     places: dict[int, list[int]] = {0: [], 1: []}
-    with running_router(spark, broker, tmp_path, "microbatch"):
+    with running_router(spark, broker, tmp_path, "microbatch") as router:
         for record in broker.records(broker.topics.downlink("n1"), seconds=200):
             if not came:
                 for number in range(backlog, backlog + live):
@@ -54,10 +54,10 @@ def test_a_backlog_drains_in_bounded_batches(
             places[route.partition].append(route.offset)
             if len(came) == backlog + live:
                 break
+        ends = [0, *ends_of_batches(router.supervisor.plan.checkpoint)]
     assert sorted(came) == list(range(backlog + live))
     for offsets in places.values():  # As they stand there, whatever this test's producer had to send again.
         assert offsets == list(range(len(offsets)))
-    ends = [0, *ends_of_batches(tmp_path / "checkpoint" / "1")]
     assert ends[-1] == backlog + live
     assert max(end - start for start, end in pairwise(ends)) <= bound
 
@@ -118,7 +118,7 @@ def test_gaps_of_transactions(spark: SparkSession, broker: Broker, tmp_path: Pat
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         taken = broker.records(broker.topics.downlink("n1"), seconds=200)
         last = 21
-        while router.supervisor.plan.generation.number < 3:
+        while router.supervisor.chronicle.rollovers < 2:
             assert not router.errors
             write(last + 1, commit=False)
             write(last + 2, commit=True)

@@ -1,4 +1,4 @@
-"""Generations: what is written down, and rollovers under way on a real Kafka."""
+"""Rollovers under way on a real Kafka."""
 
 from __future__ import annotations
 
@@ -15,62 +15,8 @@ from contracts.partitioner import partition_of
 from contracts.publish_record import decode_routes
 from contracts.route_table import APP, APPSHARE
 from contracts.routed_record import decode_route
-from routing.errors import CheckpointError
-from routing.generations import FIRST, Generation, GenerationFolder
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
-
-
-def test_the_generation_in_charge_is_remembered(tmp_path: Path) -> None:
-    folder = GenerationFolder(str(tmp_path / "new"))
-    assert folder.current() == FIRST
-    folder.put_in_charge(FIRST)
-    assert folder.current() == FIRST
-    second = Generation(2, {0: 5, 1: 7}, {"down": {0: 1, 1: 2}}, {"back": {0: 3, 1: 4}}, "id")
-    folder.put_in_charge(second)
-    assert folder.current() == second
-
-
-def test_a_file_of_the_first_release_is_read(tmp_path):
-    (tmp_path / "generation.json").write_text('{"number": 2, "offsets": {"0": 5, "1": 7}}')
-    assert GenerationFolder(str(tmp_path)).current() == Generation(2, {0: 5, 1: 7})
-
-
-def test_the_quarantine_is_remembered(tmp_path: Path) -> None:
-    folder = GenerationFolder(str(tmp_path / "new"))
-    assert folder.quarantine() == frozenset()
-    folder.keep_quarantine({"b", "a"})
-    assert folder.quarantine() == {"a", "b"}
-    folder.keep_quarantine(())
-    assert folder.quarantine() == frozenset()
-
-
-@pytest.mark.parametrize("content", ["", "{", "3", "null"])
-def test_a_quarantine_that_cannot_be_read_is_none(tmp_path: Path, content: str) -> None:
-    (tmp_path / "quarantine.json").write_text(content)
-    assert GenerationFolder(str(tmp_path)).quarantine() == frozenset()
-
-
-def test_older_checkpoints_are_removed(tmp_path: Path) -> None:
-    folder = GenerationFolder(str(tmp_path))
-    for number in (1, 2, 10):
-        Path(folder.checkpoint(Generation(number, None))).mkdir()
-    folder.put_in_charge(Generation(10, None))
-    folder.forget(Generation(10, None))
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["10", "generation.json"]
-
-
-@pytest.mark.parametrize("content", ["", "{", "[]", '{"number": 1}', '{"number": "x", "offsets": null}'])
-def test_a_damaged_file_is_named(tmp_path: Path, content: str) -> None:
-    (tmp_path / "generation.json").write_text(content)
-    with pytest.raises(CheckpointError, match=r"generation\.json"):
-        GenerationFolder(str(tmp_path)).current()
-
-
-def test_a_folder_that_cannot_be_written_is_named(tmp_path: Path) -> None:
-    (tmp_path / "file").write_text("")
-    with pytest.raises(CheckpointError, match=r"generation\.json"):
-        GenerationFolder(str(tmp_path / "file")).put_in_charge(FIRST)
 
 
 def application_numbers(broker: Broker, client: str, count: int) -> list[int]:

@@ -1,83 +1,110 @@
-"""The job as a process: the command line, SIGTERM, and kill -9 in the middle of a batch (I4)."""
+"""The job as a process: the command line, and failover between routers that share no disk (I4)."""
 
 from __future__ import annotations
 
-import signal
-import subprocess
-from contextlib import AbstractContextManager
-from pathlib import Path
+import itertools
+import threading
+from collections import defaultdict
+from contextlib import ExitStack, contextmanager
 
 import psutil
 import pytest
 
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
-from routing.job import STARTED, parse_arguments
-from tests.job_process import job_process, wait_until_started
-from tests.routing.broker import Broker
+from routing.job import ACTIVE, STANDING_BY, parse_arguments
+from routing.router_log import RouterLog
+from routing.supervision import PROOF_RECORDS
+from tests.job_process import job_process, kill_jvm, wait_until_started
 from tests.spark_session import submit_environment
 
+TOPICS = 7
 
-def job(broker: Broker, place: Path, *options: str) -> AbstractContextManager[subprocess.Popen[str]]:
-    """Start the job as a process; whatever is left of it is gone when the block ends."""
-    arguments = ["--kafka", broker.bootstrap, "--topic-prefix", broker.topics.prefix, *options]
-    arguments += ["--checkpoint", str(place / "checkpoint"), "--snapshot-dir", str(place / "snapshots")]
+
+def job(broker, place):
+    place.mkdir()
+    arguments = ["--kafka", broker.bootstrap, "--topic-prefix", broker.topics.prefix]
+    arguments += ["--batch-seconds", "600", "--snapshot-dir", str(place)]
     return job_process("routing.job", arguments, place, submit_environment(place))
+
+
+def jvm_of(process):
+    [jvm] = [child for child in psutil.Process(process.pid).children() if child.name() == "java"]
+    return jvm
+
+
+@contextmanager
+def traffic(broker, sent):
+    """Publish numbers, and add them to `sent` by topic."""
+    done = threading.Event()
+
+    def publish():
+        for number in itertools.takewhile(lambda _: not done.wait(0.005), itertools.count()):
+            broker.publish(f"k/{number % TOPICS}", b"%d" % number)
+            sent[f"k/{number % TOPICS}"].append(number)
+        broker.flush()
+
+    publisher = threading.Thread(target=publish)
+    publisher.start()
+    try:
+        yield
+    finally:
+        done.set()
+        publisher.join()
+
+
+def delivered(broker, count):
+    """The numbers by topic, deduplicated as a gateway does it."""
+    numbers, highest = defaultdict(list), {}
+    for record in broker.records(broker.topics.downlink("n1")):
+        route = decode_route(record.headers)
+        if not is_answer(record.headers) and route.offset > highest.get(route.partition, -1):
+            highest[route.partition] = route.offset
+            numbers[route.topic].append(int(record.value))
+            if sum(map(len, numbers.values())) == count:
+                break
+    return numbers
 
 
 @pytest.mark.live
 @pytest.mark.timeout(400)
 @pytest.mark.system
-def test_kill_in_mid_batch_loses_nothing_and_keeps_the_order(broker: Broker, tmp_path: Path) -> None:
+def test_failover_loses_nothing_and_keeps_the_order(broker, tmp_path):
     broker.create_nodes("n1")
     broker.subscribe("c1", "k/#", "n1")
     broker.flush()
-    total = 2000
-    taken: list[tuple[int, int, bytes | None]] = []
-    records = broker.records(broker.topics.downlink("n1"), seconds=300)
+    log, sent = RouterLog(broker.bootstrap, broker.topics), defaultdict(list)
+    with ExitStack() as stack:
+        with traffic(broker, sent):
+            first = stack.enter_context(job(broker, tmp_path / "first"))
+            wait_until_started(first, ACTIVE)
+            second = stack.enter_context(job(broker, tmp_path / "second"))
+            wait_until_started(second, STANDING_BY)
+            while sum(log.load().generation.offsets.values()) < PROOF_RECORDS:  # long before a rollover
+                assert first.poll() is None
 
-    def take_until(count: int) -> None:
-        while len({value for _, _, value in taken}) < count:
-            record = next(records)
-            if is_answer(record.headers):
-                continue
-            route = decode_route(record.headers)
-            assert record.key == str(route.partition).encode()
-            taken.append((route.partition, route.offset, record.value))
+            jvm_of(first).suspend()  # its Python keeps running, and must not vouch for it
+            wait_until_started(second, ACTIVE)
+            jvm_of(first).resume()
+            wait_until_started(first, STANDING_BY)
 
-    with job(broker, tmp_path, "--batch-seconds", "600") as process:
-        wait_until_started(process, STARTED)
-        for number in range(total // 2):
-            broker.publish(f"k/{number % 7}", b"%d" % number)
-        broker.flush()
-        take_until(total // 4)
-        [jvm] = [child for child in psutil.Process(process.pid).children() if child.name() == "java"]
-        for number in range(total // 2, total):
-            broker.publish(f"k/{number % 7}", b"%d" % number)
-        jvm.kill()
-        broker.flush()
-        assert process.wait(60) != 0  # The job does not outlive its JVM.
-    with job(broker, tmp_path, "--batch-seconds", "600") as process:
-        take_until(total)
-        process.send_signal(signal.SIGTERM)
-        assert process.wait(60) == 0
-    # What a consumer takes: for each source partition only what is above what it has taken.
-    highest: dict[int, int] = {}
-    kept = []
-    for partition, offset, value in taken:
-        if offset > highest.get(partition, -1):
-            highest[partition] = offset
-            kept.append(value)
-    assert len(kept) == total
-    for topic in range(7):
-        numbers = [int(value or b"") for value in kept if int(value or b"") % 7 == topic]
-        assert numbers == sorted(numbers)
+            kill_jvm(second)
+            third = stack.enter_context(job(broker, tmp_path / "third"))
+            wait_until_started(first, ACTIVE)
+            wait_until_started(third, STANDING_BY)
+
+            jvm_of(first).terminate()
+            wait_until_started(third, ACTIVE)
+            assert first.wait(90) == 0
+        assert delivered(broker, sum(map(len, sent.values()))) == sent
+        third.terminate()
+        assert third.wait(60) == 0
 
 
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["--kafka", "k:1"], "--checkpoint"),
+        (["--kafka", "k:1", "--router-id", "a b"], "use 1 to 100 letters"),
         (["--kafka", "k:1", "--checkpoint", "c", "--batch-seconds", "0"], "--batch-seconds"),
         (["--kafka", "k:1", "--checkpoint", "c", "--topic-prefix", "a b"], "prefix"),
         (["--kafka", "k:1", "--checkpoint", "c", "--trigger", "often"], "available-now"),

@@ -1,26 +1,24 @@
 """Where each query starts, and which topics it skips."""
 
-import json
+from dataclasses import replace
 
 import pytest
 
 from kafkaio.metadata import Replicas
 from routing.errors import CheckpointError
-from routing.generations import Generation, GenerationFolder
+from routing.generations import Generation, Position
 from routing.metrics import RouterMetrics
 from routing.planning import Planner, QueryPlan
-from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster
+from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster, write_commit
 
 
 class Router:
     def __init__(self, path):
         self.path = path
-        self.folder = GenerationFolder(str(path))
-        self.folder.put_in_charge(Generation(2, {0: 100}))
         self.new_process()
 
     def new_process(self):
-        self.planner = Planner("unused:9092", TOPICS, self.path, self.folder, RouterMetrics())
+        self.planner = Planner("unused:9092", TOPICS, self.path, self.path, RouterMetrics())
         self.plan = QueryPlan()
         return self.restart()
 
@@ -36,11 +34,8 @@ class Router:
         return self.planner.is_outdated(self.plan)
 
     def commit(self, offset):
-        """Commit a batch, and plan the next one without committing it."""
-        for name, end in (("offsets/0", offset), ("commits/0", 0), ("offsets/1", offset + 50)):
-            file = self.path / str(self.plan.generation.number) / name
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text("v1\n{}\n" + json.dumps({TOPICS.publishes: {"0": end}}))
+        write_commit(self.plan.checkpoint, offset)
+        self.planner.save(self.plan)
 
 
 @pytest.fixture(autouse=True)
@@ -49,15 +44,16 @@ def cluster(monkeypatch):
 
 
 @pytest.fixture
-def router(tmp_path):
+def router(cluster, tmp_path):
+    cluster.position = Position(Generation(2, {0: 100}))
     return Router(tmp_path)
 
 
-def test_a_restart_continues_the_generation_with_a_new_producer(cluster, router):
+def test_a_restart_continues_after_the_last_commit_with_a_new_producer(cluster, router):
     router.commit(300)
     cluster.start = 200
     before = router.plan
-    assert router.restart() == before.generation
+    assert router.restart() == Generation(2, {0: 300}, topic_id="first")
     assert router.plan.producer_id != before.producer_id
 
 
@@ -65,7 +61,7 @@ def test_offsets_that_retention_has_deleted_are_skipped(cluster, router, caplog)
     router.commit(300)
     cluster.start = 500
     generation = router.new_process()
-    assert (generation.number, generation.starts) == (3, {0: 500})
+    assert (generation.number, generation.starts) == (2, {0: 500})
     assert "200 records" in caplog.text
 
 
@@ -97,7 +93,7 @@ def test_an_unavailable_topic_keeps_its_offsets_until_it_has_its_backlog(cluster
     assert router.is_outdated()
     resuming = router.roll_over(700)
     assert (resuming.starts, resuming.offsets, resuming.paused) == ({0: 200}, {0: 700}, {})
-    assert router.new_process() == resuming
+    assert router.new_process() == replace(resuming, number=resuming.number + 1)
     assert router.roll_over(800).starts == {0: 800}
 
 
@@ -140,3 +136,12 @@ def test_a_recreated_topic_gets_all_since_it_was_last_but_once_missing(
     assert router.is_outdated()
     assert replace_query(router).resumed == {APP: {0: start}}
     assert not router.is_outdated()
+
+
+def test_the_position_does_not_pass_the_backlog_of_a_recreated_topic(cluster, router):
+    del cluster.topics[APP]
+    router.roll_over(200)
+    router.commit(300)
+    cluster.topics[APP] = HEALTHY
+    router.commit(900)
+    assert router.new_process().starts == {0: 300}

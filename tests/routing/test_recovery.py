@@ -3,7 +3,8 @@
 import pytest
 from confluent_kafka import TopicPartition
 
-from routing.generations import Generation, GenerationFolder
+from routing.generations import Generation, Position
+from routing.router_log import RouterLog
 from tests.routing.running import running_router
 
 pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
@@ -51,14 +52,14 @@ def test_a_deleted_topic_does_not_block_later_batches(spark, broker, tmp_path, d
 
         wait_until(router, is_noticed)
         # A commit flushes the producer, so it never happens while that holds a record for the deleted topic.
-        commits = set(tmp_path.glob("checkpoint/*/commits/[0-9]*"))
-        wait_until(router, lambda: set(tmp_path.glob("checkpoint/*/commits/[0-9]*")) - commits)
+        commits = set(tmp_path.glob("scratch/*/commits/[0-9]*"))
+        wait_until(router, lambda: set(tmp_path.glob("scratch/*/commits/[0-9]*")) - commits)
         publish(broker, b"after")
         wait_for(broker, downlink, b"after")
 
 
 def test_real_time_mode_skips_what_retention_has_deleted(spark, broker, tmp_path, downlink):
-    GenerationFolder(str(tmp_path / "checkpoint")).put_in_charge(Generation(2, {0: 0, 1: 0}))
+    RouterLog(broker.bootstrap, broker.topics).store(Position(Generation(2, {0: 0, 1: 0})))
     publish(broker, b"expired")
     everything = [TopicPartition(broker.topics.publishes, number, -1) for number in range(2)]
     for deleted in broker.admin.delete_records(everything).values():

@@ -16,6 +16,7 @@ from routing.planning import QueryPlan
 from routing.supervision import Supervisor
 from routing.telling import describe
 from telemetry.health import Health
+from tests.routing.fake_cluster import FakeCluster
 
 
 def supervisor(folder: Path) -> Supervisor:
@@ -77,7 +78,8 @@ def test_a_description(tmp_path: Path) -> None:
     assert describe(router, "realtime", Health())().routed == (10, 11)
 
 
-def test_what_a_router_dies_of_is_told(tmp_path: Path) -> None:
+def test_what_a_router_dies_of_is_told(tmp_path, monkeypatch):
+    FakeCluster(monkeypatch)
     (tmp_path / "generation.json").write_text("no JSON")
     router = supervisor(tmp_path)
     with pytest.raises(CheckpointError):

@@ -1,6 +1,7 @@
 """I16: a hung router shows in its probes and its state record, and recovers or exits."""
 
 import itertools
+import time
 from unittest.mock import MagicMock
 
 import pytest
@@ -8,11 +9,12 @@ import pytest
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaError, KafkaException
 from routing.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
+from routing.chronicle import STANDBY
 from routing.generations import Generation
 from routing.planning import QueryPlan
 from routing.supervision import Supervisor
 from routing.telling import describe
-from routing.watchdog import STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
+from routing.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
 from telemetry.health import Health
 
 
@@ -105,3 +107,30 @@ def test_paused_topics_and_failing_rollovers_are_reported(router):
     for _ in range(REPORT_ROLLOVERS):
         router.supervisor.chronicle.rollover_failed("no memory")
     assert router.failing() == ([], [], ["targets", "rollover"])
+
+
+@pytest.mark.parametrize(("cause", "is_stuck"), [("query", True), ("kafka", True), ("backlog", False)])
+def test_a_standby_is_asked_to_take_over_long_before_a_restart(router, cause, is_stuck):
+    if cause == "backlog":
+        router.passage.output_size.side_effect = itertools.count()
+    elif cause == "kafka":
+        router.passage.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
+    router.run(STALL_SECONDS / 4)
+    assert (router.supervisor.election.is_stuck, router.supervisor.stall) == (is_stuck, None)
+    router.supervisor.chronicle.enter(STANDBY)
+    router.run(START_SECONDS)
+    assert not router.supervisor.election.is_stuck
+
+
+def test_a_standby_is_ready_only_with_heartbeats_and_exits_if_its_jvm_hangs(router):
+    supervisor = router.supervisor
+    supervisor.chronicle.enter(STANDBY)
+    supervisor.query, supervisor.election.ticked_at = None, time.monotonic() + 3_600
+    assert router.failing() == ([], [], [])
+    supervisor.election.ticked_at -= 7_200
+    assert router.failing() == ([], ["query"], ["routing"])
+    watchdog = Watchdog(supervisor, router.exits.append, awaits_jvm=lambda: True)
+    for _ in range(HUNG_CHECKS):
+        assert not router.exits
+        watchdog.check()
+    assert "does not respond" in router.exits[0]

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
+from routing.router_log import RouterLog
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.peers import eventually, sibling, within
@@ -22,8 +21,7 @@ NEW_TABLES = 2
 
 def generation(stack: Stack) -> int:
     """Which generation of the router is in charge: each has read the table anew."""
-    [file] = (stack.data / "router").rglob("generation.json")
-    return int(json.loads(file.read_bytes())["number"])
+    return RouterLog(stack.kafka, stack.topics).load().generation.number
 
 
 async def test_changes_are_honoured(

@@ -1,0 +1,42 @@
+"""The records of `tbmq.sys.router`. Each kind has its own partition and one key, so no reader needs the history."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+CLAIMS, POSITIONS, HEARTBEATS = PARTITIONS = range(3)
+"""A claim has an empty value; its offset + 1 is the number of a new generation. The others are JSON (`typed_json`)."""
+KEY = b"router"
+
+STANDBY, STARTING, ROUTING, YIELDING = "standby", "starting", "routing", "yielding"
+"""A router can take over; has the active role and is catching up; has caught up; is stopping, failing or stuck."""
+
+
+@dataclass(frozen=True)
+class PositionRecord:
+    """Where a router may start. Offsets are keyed by the partition of `tbmq.msg.all`, in decimal."""
+
+    number: int
+    """The generation that wrote it."""
+    offsets: Mapping[str, int] | None
+    """Everything before these is routed, except to the topics below; None if nothing is."""
+    paused: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """Unavailable target topics, each with the start of its backlog."""
+    resumed: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """Target topics whose backlog is being routed, likewise."""
+    topic_id: str | None = None
+    """Kafka's id of the `tbmq.msg.all` that the offsets refer to."""
+    quarantine: tuple[str, ...] = ()
+    """Missing topics on which a query has failed."""
+
+
+@dataclass(frozen=True)
+class Heartbeat:
+    """A router's sign of life."""
+
+    boot: str
+    """Random, and new with each process."""
+    state: str
+    term: int | None = None
+    """The offset of its own heartbeat at which it took the active role; None without that role."""

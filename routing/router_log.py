@@ -1,0 +1,100 @@
+"""The router's position and its generation numbers, in `tbmq.sys.router`."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from contracts.errors import RecordError
+from contracts.kafka_topics import KafkaTopics
+from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS
+from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
+from kafkaio.batches import offset_of
+from kafkaio.clients import new_producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.topics import TopicRejectedError, create_topics, partition_count
+from routing.errors import CheckpointError, RouteTableError
+from routing.generations import Position
+from routing.routes.kafka import RouteLog
+
+_WRITE_SECONDS = 15
+"""Outlasts a leader election."""
+_PRODUCER = {
+    "enable.idempotence": False,  # a deduplicated retry would report no offset
+    "message.timeout.ms": 1_000 * _WRITE_SECONDS,
+    # A position can name many thousand paused topics, mostly with equal offsets.
+    "compression.type": "gzip",
+    "message.max.bytes": 32 << 20,
+}
+
+
+class RouterLog:
+    """Every method blocks, and raises `RouteTableError` if Kafka does not answer."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka = kafka
+        self._topics = topics
+        self._log = RouteLog(kafka, topics.router)
+
+    def create(self) -> None:
+        """Create the topic if it is missing, as after an upgrade.
+
+        Raises:
+            TopicRejectedError: Kafka does not allow it.
+            CheckpointError: It has too few partitions.
+        """
+        try:
+            create_topics(self._kafka, [self._topics.of_router()])
+            count = partition_count(self._kafka, self._log.topic)
+        except TopicRejectedError:
+            raise
+        except KafkaNotReadyError as error:
+            raise RouteTableError(str(error)) from None
+        if count < len(PARTITIONS):
+            raise CheckpointError(
+                f"{self._log.topic} needs {len(PARTITIONS)} partitions but has {count}: "
+                "delete it and run `sluicemq topics create`"
+            )
+
+    def claim(self) -> int:
+        """A generation number above all that any router has had."""
+        return self._append(CLAIMS, b"") + 1
+
+    def load(self) -> Position | None:
+        """The position that was stored last, if any.
+
+        Raises:
+            CheckpointError: The record is invalid.
+        """
+        start, end = self._log.bounds(POSITIONS)
+        blocks = self._log.tail(POSITIONS, max(start, end - 1), end)
+        values = [value for block in blocks for _, value in block.values() if value is not None]
+        try:
+            return Position.decode(values[0]) if values else None
+        except RecordError as error:
+            raise CheckpointError(
+                f"the last record of {self._log.topic} partition {POSITIONS} is invalid ({error}): append a copy of "
+                "an earlier one, or delete the topic to route the whole log again"
+            ) from None
+
+    def store(self, position: Position | None) -> None:
+        """Replace the position; None removes it. A stale write is safe: it only makes the next start replay more."""
+        self._append(POSITIONS, position.encode() if position else None)
+
+    @cached_property
+    def _producer(self) -> Producer:
+        return new_producer(self._kafka, _PRODUCER)
+
+    def _append(self, partition: int, value: bytes | None) -> int:
+        reports: list[Message] = []
+        try:
+            self._producer.produce(
+                self._log.topic, value, KEY, partition, on_delivery=lambda _, report: reports.append(report)
+            )
+            self._producer.flush(_WRITE_SECONDS)
+            if error := (reports[0].error() if reports else KafkaError(KafkaError._MSG_TIMED_OUT)):
+                raise KafkaException(error)
+        except KafkaException as failure:
+            self._producer.purge(blocking=False)
+            del self._producer  # its metadata may be stale for good
+            raise RouteTableError(f"cannot write to {self._log.topic}: {failure.args[0].str()}") from None
+        return offset_of(reports[0])

@@ -1,0 +1,88 @@
+"""The election on a simulated log."""
+
+import itertools
+
+import pytest
+
+from routing.election import GRACE_TICKS, SILENT_TICKS, STEADY_TICKS, TICK_SECONDS, Election
+
+
+class Log:
+    def __init__(self):
+        self.records, self.read_to, self.now = [], {}, 0.0
+
+    def run(self, ticks, *routers):
+        """The other routers are frozen meanwhile."""
+        for _ in range(ticks):
+            self.now += TICK_SECONDS
+            start = len(self.records)
+            self.records += [router.heartbeat() for router in routers]
+            for router in routers:
+                for offset in range(self.read_to.get(router, start), len(self.records)):
+                    router.observe(self.records[offset], offset, self.now)
+                self.read_to[router] = len(self.records)
+        return [router.is_won for router in routers]
+
+
+@pytest.fixture
+def pair():
+    log, active, standby = Log(), Election(), Election()
+    assert log.run(SILENT_TICKS, active) == [True]
+    active.is_caught_up = True
+    assert log.run(100, active, standby) == [True, False]
+    return log, active, standby
+
+
+@pytest.mark.parametrize("caught_up", list(itertools.product([False, True], repeat=3)))
+def test_one_of_simultaneous_claims_wins(caught_up):
+    log, routers = Log(), [Election() for _ in caught_up]
+    for router, is_caught_up in zip(routers, caught_up, strict=True):
+        router.is_caught_up = is_caught_up
+    result = log.run(SILENT_TICKS + 2, *routers)
+    assert sum(result) == 1
+    assert log.run(100, *routers) == result
+
+
+@pytest.mark.parametrize("has_caught_up", [False, True])
+def test_a_router_that_resumes_steps_down_if_its_successor_has_caught_up(pair, has_caught_up):
+    log, active, standby = pair
+    assert log.run(SILENT_TICKS, standby) == [True]
+    standby.is_caught_up = has_caught_up
+    assert log.run(2, active, standby) == [not has_caught_up, has_caught_up]
+
+
+@pytest.mark.parametrize("reason", ["is_leaving", "is_failing", "is_stuck"])
+def test_a_yielding_router_stays_active_until_its_successor_has_caught_up(pair, reason):
+    log, active, standby = pair
+    setattr(active, reason, True)
+    assert log.run(1, active, standby) == log.run(100, active, standby) == [True, True]
+    standby.is_caught_up = True
+    assert log.run(2, active, standby) == [False, True]
+
+
+def test_a_kafka_outage_changes_no_role(pair):
+    log, active, standby = pair
+    log.run(1_000)
+    active.is_stuck = active.is_failing = True
+    assert log.run(GRACE_TICKS - 5, standby) == [False]  # it has reconnected first
+    assert log.run(STEADY_TICKS // 2, active, standby) == [True, False]
+    assert log.run(SILENT_TICKS, standby) == [True]  # the grace period is over
+
+
+def test_a_starved_standby_waits_longer_but_not_forever(pair):
+    log, _, standby = pair
+    results = []
+    for _ in range(GRACE_TICKS):
+        log.run(10)
+        results += log.run(1, standby)
+    assert (results[2 * SILENT_TICKS], results[-1]) == (False, True)
+
+
+def test_a_dead_or_stopping_standby_is_no_successor(pair):
+    log, active, standby = pair
+    assert active.has_successor
+    log.run(SILENT_TICKS, active)
+    assert not active.has_successor
+    active.is_leaving = standby.is_leaving = True
+    assert log.run(2, active, standby) == [True, False]
+    assert not active.has_successor

@@ -1,0 +1,35 @@
+"""The router's own topic on a real broker."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from contracts.kafka_topics import KafkaTopic
+from contracts.router_record import KEY, POSITIONS
+from routing.errors import CheckpointError
+from routing.generations import Generation, Position
+from routing.router_log import RouterLog
+from tests.routing.broker import Broker
+
+pytestmark = pytest.mark.live
+
+
+def test_routers_create_and_share_the_topic(kafka, topics):
+    broker = Broker(kafka.bootstrap, topics)
+    broker.create(KafkaTopic(topics.publishes, 1))
+    first, second = logs = [RouterLog(kafka.bootstrap, topics) for _ in range(2)]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(RouterLog.create, logs))
+        numbers = list(pool.map(lambda log: {log.claim() for _ in range(10)}, logs))
+    assert len(set.union(*numbers)) == 20
+
+    assert second.load() is None
+    paused = {topics.application(f"app{number}"): {0: 10**12} for number in range(30_000)}  # over 1 MB
+    for position in (Position(Generation(2, {0: 5}, paused, {"b": {0: 3}}, "id"), frozenset("c")), None):
+        first.store(position)
+        assert second.load() == position
+
+    broker.producer.produce(topics.router, b"junk", KEY, POSITIONS)
+    broker.flush()
+    with pytest.raises(CheckpointError, match="is invalid"):
+        second.load()
