@@ -97,7 +97,7 @@ class Fanout:
     def _take(self, value: bytes | None, headers: Sequence[tuple[str, bytes | None]]) -> None:
         if probe_record.is_answer(headers):
             answer = probe_record.decode_answer(headers)
-            self._marks.see(answer.source_partition, answer.source_offset)
+            self._marks.routed(answer.source_partition, answer.source_offset)
             self._order.reached(answer.source_partition, answer.source_offset)
             self._probe_answered(answer)
             return

@@ -19,6 +19,7 @@ class DeduplicationOffsets:
     def __init__(self) -> None:
         self._taken: dict[str, dict[int, int]] = {}
         self._seen: dict[int, int] = {}
+        self._routed: dict[int, int] = {}
 
     def __len__(self) -> int:
         return len(self._taken)
@@ -29,6 +30,11 @@ class DeduplicationOffsets:
             return
         if offset > self._seen.get(partition, -1):
             self._seen[partition] = offset
+
+    def routed(self, partition: int, offset: int) -> None:
+        """Note a probe's answer. All earlier messages have arrived, so a replay with a newer table must add none."""
+        self.see(partition, offset)
+        self._routed[partition] = max(offset, self._routed.get(partition, -1))
 
     def seen(self, partition: int) -> int:
         """The highest known source offset, or -1."""
@@ -44,7 +50,7 @@ class DeduplicationOffsets:
         highest = taken.get(partition, -1)
         if highest < 0 and is_of_rule(partition):
             highest = taken.get(partition_at_source(partition), 0) - 1
-        if offset <= highest:
+        if offset <= highest or offset < self._routed.get(partition, -1):
             return False
         taken[partition] = offset
         return True

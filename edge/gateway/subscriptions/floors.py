@@ -1,6 +1,6 @@
-"""Updates a remote edge's knowledge of `tbmq.msg.all` before it adds a subscription.
+"""Gets the end offsets of `tbmq.msg.all` when an edge starts, and before a remote edge adds a subscription.
 
-Such an edge sees neither the offsets of its publishes nor periodic probes. With stale floors, a new subscription could
+A remote edge sees neither the offsets of its publishes nor periodic probes. With stale floors, a new subscription could
 get its client's earlier publish (I15), or old messages that a restarted router replays.
 
 The subscription is written only after the answer. Otherwise its floors could cover a retained publish that was routed
@@ -13,6 +13,7 @@ import asyncio
 
 from contracts.link.port import Link
 from contracts.link.publishing import GetPublishEnds, PublishEnds
+from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 
 
@@ -23,6 +24,10 @@ class Floors:
         self._link, self._offsets = link, offsets
         self._next: asyncio.Event | None = None
 
+    async def load(self) -> None:
+        """Exclude the messages before this incarnation, which a restarted or resumed router may write again."""
+        self._see(await ask(self._link, GetPublishEnds()))
+
     def refresh(self) -> asyncio.Event | None:
         """An event that is set when the known offsets cover all earlier publishes; None if they do already."""
         if self._link.is_remote and self._next is None:
@@ -32,9 +37,12 @@ class Floors:
 
     def _ask(self, refreshed: asyncio.Event) -> None:
         def answered(answer: PublishEnds) -> None:
-            for partition, end in enumerate(answer.ends):
-                self._offsets.see(partition, end - 1)
+            self._see(answer)
             refreshed.set()
 
         self._next = None
         self._link.ask(GetPublishEnds(), answered)
+
+    def _see(self, answer: PublishEnds) -> None:
+        for partition, end in enumerate(answer.ends):
+            self._offsets.see(partition, end - 1)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Generic, TypeVar
 
+from contracts.routed_record import is_of_rule, partition_at_source
 from contracts.shared_record import is_group
 from contracts.topics import Shape, candidate_keys, shape_of
 
@@ -42,7 +43,9 @@ class Subscription:
     def is_newer_than(self, partition: int, offset: int) -> bool:
         """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
         floors = self.floors
-        return partition < len(floors) and offset <= floors[partition]
+        if partition < len(floors):
+            return offset <= floors[partition]
+        return is_of_rule(partition) and self.is_newer_than(partition_at_source(partition), offset)
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
@@ -58,14 +59,13 @@ class Subscribing:
             link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
         )
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
-        self._packets = PacketHandler(
-            self._queues, registry, writer, self._exclusive, denied, Floors(link, offsets)
-        )
+        self._floors = Floors(link, offsets)
+        self._packets = PacketHandler(self._queues, registry, writer, self._exclusive, denied, self._floors)
         self._contradictions = Contradictions(link, connections, local, self._renew)
 
     async def remove_leftovers(self) -> None:
-        """Delete the clean-session subscriptions of the node's earlier incarnations. Await it before listening."""
-        await ask(self._link, RemoveLeftovers())
+        """Discard the messages and clean-session subscriptions of earlier incarnations. Await it before listening."""
+        await asyncio.gather(ask(self._link, RemoveLeftovers()), self._floors.load())
 
     def subscribe(
         self, connection: Connection, event: SubscribeReceived, answer: Answer | None = None

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from contracts import routed_record
 from contracts.headers import FILTER, ID, Headers
+from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.topics import matches
 from edge.gateway.connections.connection import Connection
@@ -355,3 +356,17 @@ async def test_what_is_above_a_clients_rate_is_dropped_at_qos_0() -> None:
         here.take(Sent((0, number), "t", 0), "t")
     assert (len(here.got("c")), len(here.got("d"))) == (2, 3)
     assert (here.counters.dropped_over_rate, here.counters.deliveries) == (1, 5)
+
+
+async def test_a_replay_with_a_newer_table_delivers_nothing_before_an_answered_probe():
+    """The client got offset 5 on another node. A router that takes over routes it again, now to this one."""
+    here = Setting(PlayedClient("c"))
+    here.subscribe("c", "t", Subscription(0))
+    answer = Record(Sent((0, 6), "t"), PROBE_KEY)
+    answer.all_headers[:0] = [
+        (name, b"1") for name in ("probe", "generation", "table-partition", "table-version")
+    ]
+    here.fanout.take([answer])
+    for place in ((0, 5), (0, 7), (1, 5)):
+        here.take(Sent(place, "t"), "t")
+    assert [payload for payload, *_ in here.got("c")] == [b"0:7", b"1:5"]

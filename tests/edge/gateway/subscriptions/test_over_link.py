@@ -129,3 +129,11 @@ async def test_automatic_held_and_shared_filters_need_no_query(client):
     edge = House(is_remote=True)
     edge.subscribing.subscribe_unasked(client, [Subscription("t")])
     assert edge.subscribe(client, "t", "$share/g/t") == [1, 1]
+
+
+async def test_a_restarted_gateway_excludes_old_messages_before_the_router_answers(client):
+    edge = House()
+    edge.coordinator.ends = (6, 3)
+    await edge.subscribing.remove_leftovers()
+    edge.subscribe(client, "t")
+    assert edge.local.holders("t")[client].floors == (5, 2)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from contracts.routed_record import Route
+from contracts.routed_record import RULE_STRIDE, RULES, Route
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import Overlaps, together
 
@@ -94,3 +94,9 @@ def test_a_topic_that_one_filter_matches_is_nothing_to_remember(local: LocalSubs
     local.remove("f", "#")
     assert overlaps.take(Route(0, 5, "b", "b")) == {}
     assert overlaps._newest == {}
+
+
+def test_the_output_of_a_rule_is_as_old_as_its_input():
+    subscription = Subscription(1, floors=(0, 7))
+    assert subscription.is_newer_than(RULES + RULE_STRIDE + 1, 7)
+    assert not subscription.is_newer_than(RULES + RULE_STRIDE + 1, 8)
