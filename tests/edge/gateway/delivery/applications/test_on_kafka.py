@@ -242,8 +242,8 @@ async def test_a_topic_that_was_removed_by_hand_is_made_anew(
     await gone(cluster, client_id)
     async with application(two[1], client_id) as here:
         assert here.session_present
-        router = Router(cluster, client_id)
-        assert await here.take(len(new := router.write(2))) == new
+        Router(cluster, client_id).write(5)  # a replay: the first three are duplicates
+        assert await here.take(2) == [3, 4]
 
 
 async def test_the_floor_is_told_to_the_owner(
