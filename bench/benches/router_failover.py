@@ -27,7 +27,7 @@ from contracts.kafka_topics import KafkaTopics
 
 _PEER = "one router"
 _IDLE_SECONDS = 45.0
-"""Steady traffic before the first fault: most of a generation, all of which the standby may have to route again."""
+"""Steady traffic before the first fault; long enough for the standby to refresh a small table once."""
 _SETTLE_SECONDS = 3.0
 
 

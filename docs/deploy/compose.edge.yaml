@@ -2,6 +2,7 @@
 #   export NODE=site1 SECRETS=/etc/sluicemq KAFKA_SERVERS=kafka-1:9093 JWKS_URL=https://login.example.com/jwks.json
 #   docker compose -f docs/deploy/compose.edge.yaml up --build --detach
 # SECRETS is a folder with kafka.properties, tls.crt and tls.key that user 1883 can read.
+# Offline, cached keys last SLUICEMQ_AUTH_JWT_JWKS_MAX_STALE and no restart: serve the key set at the site.
 name: sluicemq-edge
 
 services:
@@ -10,7 +11,7 @@ services:
     build:
       context: ../..
       dockerfile: docs/deploy/images/gateway.Dockerfile
-    command: [gateway, --role, edge]
+    command: [gateway, --role, edge, --spool, /spool]
     environment:
       TB_SERVICE_ID: ${NODE:?the node id}
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:?the bootstrap servers}
@@ -23,7 +24,7 @@ services:
       LISTENER_SSL_PEM_CERT: /secrets/tls.crt
       LISTENER_SSL_PEM_KEY: /secrets/tls.key
     ports: ["8883:8883"]
-    volumes: ["${SECRETS:?a folder}:/secrets:ro"]
+    volumes: ["${SECRETS:?a folder}:/secrets:ro", "spool:/spool"]
     restart: unless-stopped
     init: true
     read_only: true
@@ -35,3 +36,7 @@ services:
       options:
         max-size: 16m
         max-file: "3"
+
+volumes:
+  # Holds acknowledged messages that Kafka does not have yet.
+  spool:

@@ -1,4 +1,4 @@
-# The whole system on one machine, with two gateways. From the root of the clone:
+# The whole system on one machine, with two gateways and two routers. From the root of the clone:
 #   cp docs/deploy/compose.env.example docs/deploy/.env       # and put passwords of your own into it
 #   docker compose -f docs/deploy/compose.yaml up --build --detach
 #   docker compose -f docs/deploy/compose.yaml run --rm --no-deps admin users add ann
@@ -74,6 +74,8 @@ services:
       KAFKA_LOG_DIRS: /var/lib/kafka/data
       # Topics are created on purpose, with the settings that they must have, or not at all.
       KAFKA_AUTO_CREATE_TOPICS_ENABLE: "false"
+      # Readers wait for the open transaction of a killed gateway until the broker notices its timeout.
+      KAFKA_TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS: 500
       # One broker: nothing to replicate, nobody to wait for.
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
@@ -165,6 +167,7 @@ services:
       TB_KAFKA_SERVERS: ${KAFKA_SERVERS:-kafka:9092}
       SLUICEMQ_PERSISTENCE_STORE: redis://:${VALKEY_PASSWORD:?in .env}@valkey:6379/0
 
+  # One router is active and the other is its standby. Their position is in Kafka.
   router:
     <<: *job
     command:
@@ -172,9 +175,29 @@ services:
       - submit
       - router
       - --kafka=${KAFKA_SERVERS:-kafka:9092}
-      - --checkpoint=/checkpoint/router
+      - --router-id=router
       - --snapshot-dir=/tmp/sluicemq-routes
-    volumes: [checkpoint:/checkpoint]
+      # Only to migrate the checkpoint of release 0.1.0, if the volume has one.
+      - --checkpoint=/checkpoint/router
+    volumes: ["checkpoint:/checkpoint:ro"]
+    # A router waits up to 60 s for the other to take over.
+    stop_grace_period: 75s
+
+  router2:
+    <<: *job
+    command:
+      - sluicemq
+      - submit
+      - router
+      - --kafka=${KAFKA_SERVERS:-kafka:9092}
+      - --router-id=router2
+      - --snapshot-dir=/tmp/sluicemq-routes
+    stop_grace_period: 75s
+    depends_on:
+      <<: *after-topics
+      # The migration comes first.
+      router:
+        condition: service_healthy
 
   sink:
     <<: *job

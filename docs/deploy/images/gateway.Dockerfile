@@ -33,7 +33,8 @@ ENV PATH=/opt/sluicemq/bin:$PATH \
     LISTENER_WSS_BIND_ADDRESS=0.0.0.0 \
     # Metrics and health, which tell anybody who reaches them: publish this port to operators only.
     SLUICEMQ_METRICS_LISTEN=0.0.0.0:9464
-RUN useradd --system --uid 1883 --home-dir /nonexistent --shell /usr/sbin/nologin sluicemq
+RUN useradd --system --uid 1883 --home-dir /nonexistent --shell /usr/sbin/nologin sluicemq \
+    && install --directory --owner=1883 --mode=700 /spool
 USER 1883
 EXPOSE 1883 8084 8883 8085 9464
 # A gateway listens when it has read the logs that it needs. Without router or store it takes messages all the same.

@@ -5,7 +5,7 @@ metadata:
   labels:
     app: router
 spec:
-  terminationGracePeriodSeconds: 60
+  terminationGracePeriodSeconds: 75
   securityContext:
     runAsNonRoot: true
     fsGroup: 185
@@ -25,12 +25,7 @@ spec:
         - name: kafka
           mountPath: /kafka
           readOnly: true
-        - name: checkpoint
-          mountPath: /checkpoint
   volumes:
     - name: kafka
       secret:
         secretName: kafka
-    - name: checkpoint
-      persistentVolumeClaim:
-        claimName: router-checkpoint

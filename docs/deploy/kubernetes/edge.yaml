@@ -3,6 +3,7 @@
 #   kubectl create namespace sluicemq
 #   kubectl -n sluicemq create secret tls mqtt-certificate --cert tls.crt --key tls.key
 #   kubectl apply -f docs/deploy/kubernetes/edge.yaml
+# Offline, cached keys last SLUICEMQ_AUTH_JWT_JWKS_MAX_STALE and no restart: serve the key set at the site.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -40,12 +41,13 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
+        fsGroup: 1883
         seccompProfile:
           type: RuntimeDefault
       containers:
         - name: edge
           image: sluicemq-gateway:0.1.0
-          command: [sluicemq, gateway, --role, edge]
+          command: [sluicemq, gateway, --role, edge, --spool, /spool/edge]
           env:
             - name: TB_SERVICE_ID
               valueFrom:
@@ -81,7 +83,7 @@ spec:
           readinessProbe:
             httpGet:
               # A load balancer must not drop the clients during an outage that the edge can ride out.
-              path: /health/ready?exclude=router&exclude=link
+              path: /health/ready?exclude=router&exclude=link&exclude=spool
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 5
@@ -110,6 +112,8 @@ spec:
             - name: certificates
               mountPath: /certificates
               readOnly: true
+            - name: spool
+              mountPath: /spool
       volumes:
         - name: kafka
           secret:
@@ -117,6 +121,15 @@ spec:
         - name: certificates
           secret:
             secretName: mqtt-certificate
+  volumeClaimTemplates:
+    - metadata:
+        name: spool
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            # Twice SLUICEMQ_SPOOL_MAX_BYTES, for the database's overhead.
+            storage: 2Gi
 ---
 apiVersion: v1
 kind: Service

@@ -1,5 +1,5 @@
-# The router: spark-submit in client mode, its driver in this pod, its executors in pods that it asks for. A StatefulSet of
-# one never has two at a time, and one that ends is started again, which cluster mode does not do.
+# Two routers, one active and one standby. Each pod is a driver in client mode and requests its own executor pods.
+# A warm standby is ready, so a rolling update replaces the second pod only when the first can take over.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -56,7 +56,7 @@ data:
             capabilities:
               drop: [ALL]
 ---
-# Where executors find the driver.
+# Where executors find their driver.
 apiVersion: v1
 kind: Service
 metadata:
@@ -81,7 +81,9 @@ metadata:
   namespace: sluicemq
 spec:
   serviceName: router
-  replicas: 1
+  replicas: 2
+  # A pod that is stuck must not keep the other from being recreated. Updates still go one by one.
+  podManagementPolicy: Parallel
   selector:
     matchLabels:
       app: router
@@ -96,7 +98,18 @@ spec:
         prometheus.io/port: "9464"
     spec:
       serviceAccountName: router
-      terminationGracePeriodSeconds: 60
+      # A router waits up to 60 s for the other to take over.
+      terminationGracePeriodSeconds: 75
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app: router
+                    spark-role: driver
       securityContext:
         runAsNonRoot: true
         fsGroup: 185
@@ -115,10 +128,10 @@ spec:
             - --conf=spark.kubernetes.container.image=sluicemq-spark:0.1.0
             # Executors belong to this pod and go with it.
             - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
-            - --conf=spark.kubernetes.executor.podNamePrefix=router
+            - --conf=spark.kubernetes.executor.podNamePrefix=$(POD_NAME)
             - --conf=spark.kubernetes.executor.podTemplateFile=/templates/executor.yaml
             - --conf=spark.driver.bindAddress=0.0.0.0
-            - --conf=spark.driver.host=router.sluicemq.svc
+            - --conf=spark.driver.host=$(POD_NAME).router.sluicemq.svc
             - --conf=spark.driver.port=7078
             - --conf=spark.driver.blockManager.port=7079
             # 2 x 6 task slots: two for each of four partitions, and four for readers of the table. A slot is no core.
@@ -128,7 +141,7 @@ spec:
             - --conf=spark.executor.memory=1g
             - --conf=spark.executor.memoryOverhead=768m
             - --kafka=$(TB_KAFKA_SERVERS)
-            - --checkpoint=/checkpoint/router
+            - --router-id=$(POD_NAME)
             - --snapshot-dir=/tmp/sluicemq-routes
           envFrom:
             - configMapRef:
@@ -176,8 +189,6 @@ spec:
             - name: kafka
               mountPath: /kafka
               readOnly: true
-            - name: checkpoint
-              mountPath: /checkpoint
             - name: templates
               mountPath: /templates
       volumes:
@@ -187,11 +198,15 @@ spec:
         - name: templates
           configMap:
             name: router-templates
-  volumeClaimTemplates:
-    - metadata:
-        name: checkpoint
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests:
-            storage: 1Gi
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: router
+  namespace: sluicemq
+spec:
+  minAvailable: 1
+  selector:
+    matchLabels:
+      app: router
+      spark-role: driver

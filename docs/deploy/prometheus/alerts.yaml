@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: A gateway's clients connect to another one. Without the router, messages wait in Kafka; without a sink, its store does not move.
+          description: A gateway's clients connect to another one. Without any router, messages wait in Kafka; without a sink, its store does not move.
       - alert: SluiceMQCheckFails
         expr: sluicemq_health_check_failing == 1
         for: 2m
@@ -26,6 +26,45 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Kafka acknowledges nothing"
           description: Publishes are not acknowledged to their clients, who keep them. Look at Kafka's brokers.
+      - alert: SluiceMQNoActiveRouter
+        expr: absent(sluicemq_router_active == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No router is active
+          description: Messages wait in Kafka. See sluicemq status and the routers' logs.
+      - alert: SluiceMQNoStandbyRouter
+        expr: absent(sluicemq_router_standby == 1)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: No router is ready to take over
+          description: Start a second router and give it task slots. Remove this rule if you run only one.
+      - alert: SluiceMQRoutersKeepSwitching
+        expr: sum(increase(sluicemq_router_takeovers_total[15m])) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: The active router keeps changing
+          description: Look for long garbage collections, overloaded drivers and an unreliable link to Kafka.
+      - alert: SluiceMQSpoolIsOld
+        expr: sluicemq_gateway_spool_oldest_age_seconds > 300
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has held messages for {{ $value | humanizeDuration }}"
+          description: Check the site's link to Kafka, and that a coordinator runs.
+      - alert: SluiceMQSpoolIsNearlyFull
+        expr: sluicemq_gateway_spool_bytes / sluicemq_gateway_spool_limit_bytes > 0.8
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }}: the spool is {{ $value | humanizePercentage }} full"
+          description: A full spool stops acknowledgements. Restore the link, or raise SLUICEMQ_SPOOL_MAX_BYTES.
       - alert: SluiceMQRouterIsBehind
         expr: max without (instance) (sluicemq_gateway_router_backlog_records) > 50000
         for: 2m
@@ -43,7 +82,7 @@ groups:
           summary: Messages take more than a second through the router
           description: Nine probes in ten take milliseconds where router and Kafka have processors enough.
       - alert: SluiceMQTableGrowsOld
-        expr: time() - sluicemq_router_generation_start_time_seconds > 3600
+        expr: time() - sluicemq_router_generation_start_time_seconds > 3600 and on (instance) sluicemq_router_active == 1
         for: 5m
         labels:
           severity: warning
@@ -58,7 +97,7 @@ groups:
           summary: The router's query fails again and again
           description: Its log names the cause.
       - alert: SluiceMQTopicsAreQuarantined
-        expr: sluicemq_router_quarantined_topics > 0
+        expr: sluicemq_router_quarantined_topics > 0 and on (instance) sluicemq_router_active == 1
         for: 10m
         labels:
           severity: warning

@@ -32,6 +32,7 @@ OURS = {
     "coordinator": "gateway",
     "topics": "gateway",
     "admin": "admin",
+    "router2": "spark",
 } | dict.fromkeys(JOBS, "spark")
 
 

@@ -13,11 +13,12 @@ import pytest
 import yaml
 
 from admin.stack.router import slots_for
+from routing.role import HAND_OVER_SECONDS
 from telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port, check_command, gateway_ports
 
 FOLDER = DEPLOY / "kubernetes"
-FOR_CLUSTER_MODE = {"driver-template.yaml", "checkpoint.yaml"}
+FOR_CLUSTER_MODE = {"driver-template.yaml"}
 CLUSTER_CHECKS = {
     "router",
     "store",
@@ -28,7 +29,7 @@ CLUSTER_CHECKS = {
     "forwarding",
     "intake",
 }
-EXCLUDED = {"gateway": CLUSTER_CHECKS, "coordinator": CLUSTER_CHECKS, "edge": {"router", "link"}}
+EXCLUDED = {"gateway": CLUSTER_CHECKS, "coordinator": CLUSTER_CHECKS, "edge": {"router", "link", "spool"}}
 MANIFESTS = sorted(path for path in FOLDER.glob("*.yaml") if path.name != "kustomization.yaml")
 
 
@@ -236,11 +237,16 @@ def test_a_service_of_the_driver_does_not_lead_to_executors() -> None:
     assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items()
     ports = {port["name"]: str(port["port"]) for port in service["spec"]["ports"]}
     settings = submit_settings()
-    assert settings["spark.driver.host"] == "router.sluicemq.svc"
+    assert settings["spark.driver.host"] == "$(POD_NAME).router.sluicemq.svc"
+    assert settings["spark.kubernetes.executor.podNamePrefix"] == "$(POD_NAME)"
     assert (settings["spark.driver.port"], settings["spark.driver.blockManager.port"]) == (
         ports["driver"],
         ports["blocks"],
     )
+
+
+def test_a_router_has_time_to_hand_over():
+    assert pod("StatefulSet-router").spec["terminationGracePeriodSeconds"] > HAND_OVER_SECONDS
 
 
 def test_there_are_enough_task_slots() -> None:

@@ -93,7 +93,7 @@ def test_little_is_exposed(path: Path, root: Path) -> None:
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
 def test_our_programs_take_command_and_environment(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [start] = values(path, "ExecStart")
-    environment, command = environment_of(path), shlex.split(start)
+    environment, command = environment_of(path), shlex.split(start.replace("%l", "host1"))
     check_command(command, environment, monkeypatch)
 
 
