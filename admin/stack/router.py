@@ -75,9 +75,8 @@ def router_part(
     shutil.rmtree(scratch, ignore_errors=True)
     command = _submit(scratch, slots_for(partitions), cluster)
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
-    command += ["--snapshot-dir", str(snapshots), *job_options]
+    command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
-    environment["SLUICEMQ_ROUTER_ID"] = name
     return Part(name, command, marks=(STARTED,), environment=environment, patience=20.0)
 
 
@@ -96,13 +95,7 @@ def train(place: Path, kafka: str) -> None:
     topics = KafkaTopics()
     with topic_administration(KafkaConnection(kafka), TopicOverrides()) as administration:
         administration.create([*topics.shared(1, 1), *topics.of_node("gw1")], replication_factor=1)
-    command = [
-        *_submit(place / "scratch", 4),
-        "--kafka",
-        kafka,
-        "--checkpoint",
-        str(place / "checkpoint"),
-    ]
+    command = [*_submit(place / "scratch", 4), "--kafka", kafka]
     command += ["--trigger", "available-now", "--snapshot-dir", str(place / "snapshots")]
     command += ["--topic-prefix", topics.prefix]
     environment = {

@@ -29,7 +29,7 @@ def measure_junk(environment: Environment) -> Result:
     junk: dict[str, Measured] = {}
     for name, broker in environment.contenders().items():
         one = replace(broker, ports=broker.ports[:1])
-        watch = RolloverWatch(environment.stack().data) if name == OURS else None
+        watch = RolloverWatch(environment.stack().kafka) if name == OURS else None
         environment.tell(f"{name}: without junk, then with it, {seconds:.0f} s each")
         try:
             quiet[name] = run_latency(one, seconds, watch, _WARM_UP)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any
 
@@ -61,12 +62,10 @@ def run_latency(
         warm_up=warm_up,
         is_persistent=is_persistent,
     )
-    measured = run(load, warm_up + seconds + 90, watch.look if watch else lambda: None)
+    with watch.watching() if watch else nullcontext():
+        measured = run(load, warm_up + seconds + 90)
     samples = [Sample(*sample) for sample in measured["samples"]]
-    commits: list[float] = []
-    if watch:
-        watch.look()
-        commits = watch.monotonic(measured["wall_minus_monotonic"])
+    commits = watch.monotonic(measured["wall_minus_monotonic"]) if watch else []
     return LatencyRun(
         samples,
         commits,
@@ -162,7 +161,7 @@ def measure_latency(environment: Environment) -> Result:
     broker = environment.ours()
     seconds = measuring_seconds(environment.rollovers, BATCH_SECONDS, AFTER)
     environment.tell(f"gateway 1 → gateway 2 for {seconds:.0f} s, {environment.rollovers} rollovers")
-    ours = run_latency(broker, seconds, RolloverWatch(environment.stack().data), UNTIL_IN_THE_TABLE)
+    ours = run_latency(broker, seconds, RolloverWatch(environment.stack().kafka), UNTIL_IN_THE_TABLE)
     peers = run_peers(environment)
     result.figures += inside_figures(ours, peers, SMALL_TABLE)
     result.figures += [

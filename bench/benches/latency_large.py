@@ -34,7 +34,7 @@ def measure_latency_large(environment: Environment) -> Result:
         broker = broker_of(stack)
         seconds = measuring_seconds(rollovers, _BATCH_SECONDS, _AFTER)
         environment.tell(f"gateway 1 → gateway 2 for {seconds:.0f} s, {rollovers} rollovers")
-        ours = run_latency(broker, seconds, RolloverWatch(stack.data), 2.2 * _BATCH_SECONDS, _BEFORE, _AFTER)
+        ours = run_latency(broker, seconds, RolloverWatch(stack.kafka), 2.2 * _BATCH_SECONDS, _BEFORE, _AFTER)
         memory = {name: resident_bytes(pid) / 2**20 for name, pid in broker.processes.items()}
     peers = run_peers(environment, _PEER_SECONDS)
     result.figures = [

@@ -35,7 +35,7 @@ def measure_persistent(environment: Environment) -> Result:
     with StoreWatch(stack.store, stack.kafka) as watch:
         before = watch.commands()
         ours = run_latency(
-            contenders[OURS], seconds, RolloverWatch(stack.data), UNTIL_IN_THE_TABLE, is_persistent=True
+            contenders[OURS], seconds, RolloverWatch(stack.kafka), UNTIL_IN_THE_TABLE, is_persistent=True
         )
         commands = difference(watch.commands(), before)
     peers = run_peers(environment, is_persistent=True)

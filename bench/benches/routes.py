@@ -209,12 +209,11 @@ class _Run:
 
     def watch_rollovers(self, stream: RoutedStream, pid: int, cold: float, warm: float) -> Measured:
         """Wait for rollovers; all that is measured meanwhile and after."""
-        watch = RolloverWatch(self.data.path)
+        watch = RolloverWatch(self.kafka)
         deadline = time.monotonic() + self.size.rollovers * (2 * self.size.batch_seconds + self.size.patience)
-        with SizeWatch(resident_bytes, pid, 0.5) as memory:
+        with watch.watching(), SizeWatch(resident_bytes, pid, 0.5) as memory:
             # The generation before the first rollover answers, too.
             while len(stream.answered) <= self.size.rollovers and time.monotonic() < deadline:
-                watch.look()
                 time.sleep(0.2)
             time.sleep(_SECONDS_AFTER)
         commits = watch.monotonic(time.time() - time.monotonic())

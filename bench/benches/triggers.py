@@ -24,6 +24,7 @@ from bench.router_job import NODES
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import median, percentile
 from kafkaio.offsets import Offsets
+from routing.router_log import RouterLog
 
 TRIGGERS = ("realtime", "microbatch", "available-now")
 _LASTING = TRIGGERS[:2]
@@ -122,8 +123,9 @@ def _trickle(kafka: str, table: Table, pid: int, found: Measured) -> None:
 
 @contextmanager
 def _job(kafka: str, table: Table, trigger: str, place: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """The router's job with a trigger and a checkpoint of its own; it is a JVM, which Python is a child of."""
+    """The router's job with a trigger, from the start of the log; it is a JVM, which Python is a child of."""
     place.mkdir(parents=True)
+    RouterLog(kafka, table.topics).store(None)
     options = ("--topic-prefix", table.topics.prefix, "--trigger", trigger)
     part = with_memory(router_part(DataFolder(place, lock=-1), kafka, PARTITIONS, options), _MEMORY)
     with (place / "job.log").open("wb") as log:
