@@ -15,15 +15,16 @@ from kafkaio.reader import LogReader
 class RolloverWatch:
     """Collects the times of the claims."""
 
-    def __init__(self, kafka: Kafka) -> None:
+    def __init__(self, kafka: Kafka, topics: KafkaTopics | None = None) -> None:
         self._kafka = kafka
+        self._topic = (topics or KafkaTopics()).router
         self._claimed_at: set[float] = set()
 
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Follow the log during the block, because compaction removes earlier claims."""
         reader = LogReader(self._kafka, "rollovers", self._take)
-        reader.start([TopicPartition(KafkaTopics().router, CLAIMS, OFFSET_BEGINNING)])
+        reader.start([TopicPartition(self._topic, CLAIMS, OFFSET_BEGINNING)])
         try:
             yield
         finally:

@@ -2,14 +2,18 @@
 
 import time
 
+from confluent_kafka import Producer
+
 from bench.rollovers import RolloverWatch
 from contracts.kafka_topics import KafkaTopics
 from routing.router_log import RouterLog
 
 
 def test_each_claim_is_a_rollover(mock_kafka):
-    watch, began_at = RolloverWatch(mock_kafka), time.time()
-    RouterLog(mock_kafka, KafkaTopics()).claim()
+    topics = KafkaTopics("rolloverwatch")
+    Producer({"bootstrap.servers": mock_kafka}).list_topics(topics.router, timeout=60)  # creates it
+    watch, began_at = RolloverWatch(mock_kafka, topics), time.time()
+    RouterLog(mock_kafka, topics).claim()
     with watch.watching():
         while not watch.monotonic(0):
             time.sleep(0.01)
