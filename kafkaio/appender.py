@@ -114,9 +114,9 @@ class Appender:
             self._serve_reports(_TICK)
         return self.pending
 
-    def close(self) -> None:
+    def close(self, timeout: float = _CLOSE) -> None:
         """Flush for a few seconds, then drop the rest, so that nothing is written after the owner has stopped."""
-        if left := self.flush(_CLOSE):
+        if left := self.flush(timeout):
             log.warning("Stopping with %d records that Kafka has not acknowledged", left)
             self.failure = self.failure or KafkaNotReadyError("The producer is closed")
             self._producer.purge(blocking=False)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -24,6 +24,8 @@ class Failure:
     """In a sentence."""
     since: float | None = None
     """Seconds since 1970; None: since somebody noticed."""
+    is_degraded: bool = False
+    """Whether the process still serves its clients, so that it stays ready."""
 
 
 Check = Callable[[], Failure | None]
@@ -141,7 +143,7 @@ class Health:
                 self._since.pop(name, None)
                 continue
             noticed = self._since.setdefault(name, self._now())
-            found[name] = Failure(failure.reason, noticed if failure.since is None else failure.since)
+            found[name] = replace(failure, since=noticed if failure.since is None else failure.since)
         return found
 
     def failing(self, exclude: Collection[str] = ()) -> list[tuple[str, str, int]]:
@@ -150,6 +152,17 @@ class Health:
             (name, failure.reason, round(1_000 * (failure.since or 0.0)))
             for name, failure in self.failures(exclude).items()
         ]
+
+
+def degraded(check: Check) -> Check:
+    """A check whose failures are reported, but leave the process ready."""
+    return lambda: None if (failure := check()) is None else replace(failure, is_degraded=True)
+
+
+def _status(failures: Collection[Failure]) -> str:
+    if not failures:
+        return "up"
+    return "degraded" if all(failure.is_degraded for failure in failures) else "down"
 
 
 def report(
@@ -166,9 +179,9 @@ def report(
             continue
         since = now if failure.since is None else failure.since
         checks[name] = {
-            "status": "down",
+            "status": _status([failure]),
             "reason": failure.reason,
             "since": datetime.fromtimestamp(since, UTC).isoformat(timespec="seconds"),
             "seconds": round(max(now - since, 0.0), 1),
         }
-    return {"status": "down" if failures else "up", "checks": checks}
+    return {"status": _status(failures.values()), "checks": checks}

@@ -108,8 +108,8 @@ class TelemetryServer:
             return _told(start, "404 Not Found", {"error": f"there are {there}"})
         exclude = frozenset(parse_qs(environ.get("QUERY_STRING", "")).get("exclude", ()))
         failures = health.failures(exclude)
-        status = "503 Service Unavailable" if failures else "200 OK"
         told = report(health, failures, exclude, time.time())
+        status = "503 Service Unavailable" if told["status"] == "down" else "200 OK"
         # A gateway without a store has no check of it: whoever asks all of them alike must not be refused.
         if unknown := sorted(exclude.difference(health.names)):
             told["no_such_check"] = unknown

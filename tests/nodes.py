@@ -15,7 +15,7 @@ from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
 from coordinator.config import CoordinatorConfig
 from coordinator.coordinator import Coordinator
-from edge.gateway.remote_edge import RemoteEdge
+from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio.topics import create_topics
 from tests.new_topics import await_leaders
@@ -76,11 +76,11 @@ async def start(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Starting]:
             one = Coordinator(CoordinatorConfig(**settings), on_fatal)
         else:
             config = GatewayConfig(role=role, **{"port": 0} | settings)
-            one = (RemoteEdge if role == "edge" else Gateway)(config, on_fatal)
+            one = (create_edge if role == "edge" else Gateway)(config, on_fatal)
         started.append(one)
         address = await one.start()
         return one, address and MqttAddress(node, *address)
 
     yield start_one
-    await asyncio.gather(*(one.stop() for one in started if isinstance(one, RemoteEdge)))
+    await asyncio.gather(*(one.stop() for one in started if not isinstance(one, Gateway | Coordinator)))
     await asyncio.gather(*(gateway.stop() for gateway in started))

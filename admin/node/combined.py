@@ -11,8 +11,9 @@ from coordinator.coordinator import Coordinator
 from coordinator.local_link import LocalLink
 from edge.gateway.context import EdgeContext
 from edge.gateway.gateway import Edge
-from edge.gateway.link.downlinks import open_downlinks
+from edge.gateway.link.downlinks import open_downlinks, skip_to_ends
 from edge.gateway.settings.config import GatewayConfig
+from telemetry.node.indicators import Indicators
 
 
 class Gateway:
@@ -29,11 +30,12 @@ class Gateway:
             config.node,
             [one.name for one in config.topics.of_node(config.node)],
         )
+        skip_to_ends(config.connection, messages, control)
         _, boot = coordinator.context.me
         context = EdgeContext(
             config, boot, self.counters, link, messages, control, coordinator.forwarding.has_store
         )
-        self.edge = Edge(context, {}, coordinator.indicators)
+        self.edge = Edge(context, Indicators(self.counters), coordinator.indicators)
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.push_async_callback(coordinator.stop)
         self._shutdown.push_async_callback(asyncio.to_thread, control.stop)

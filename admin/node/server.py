@@ -18,7 +18,8 @@ from contracts.state_record import COORDINATOR, EDGE
 from coordinator.config import CoordinatorConfig
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.listeners.listeners import Listeners
-from edge.gateway.remote_edge import RemoteEdge
+from edge.gateway.offline.edge import SpoolingEdge
+from edge.gateway.remote_edge import RemoteEdge, create_edge
 from edge.gateway.settings.config import GatewayConfig
 from telemetry.node.indicators import Indicators
 from telemetry.node.observed import Observed
@@ -97,7 +98,7 @@ async def _start(
     config: NodeConfig, on_fatal: Callable[[Exception], None], shutdown: AsyncExitStack
 ) -> Indicators:
     """The imports are late so that an edge loads neither the coordinator nor the store libraries."""
-    node: RemoteEdge | Gateway
+    node: RemoteEdge | SpoolingEdge | Gateway
     if isinstance(config, CoordinatorConfig):
         from coordinator.coordinator import Coordinator
 
@@ -106,7 +107,7 @@ async def _start(
         await coordinator.start()
         return coordinator.indicators
     if config.role == EDGE:
-        node = RemoteEdge(config, on_fatal)
+        node = create_edge(config, on_fatal)
     else:
         from admin.node.combined import Gateway
 

@@ -28,6 +28,7 @@ from telemetry.stall_watchdog import StallWatchdog
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
+    from edge.gateway.access.retried import RetriedAccess
 
 _CONNECTION_BYTES = 4_096  # approximate memory of a connection without its backlog and will
 
@@ -39,7 +40,7 @@ class ConnectionEvents:
         self,
         context: EdgeContext,
         watchdog: StallWatchdog,
-        access: Access | None,
+        access: Access | RetriedAccess | None,
         sessions: Clients,
         publishing: PublishPipeline,
         subscribing: Subscribing,
@@ -75,6 +76,11 @@ class ConnectionEvents:
         if self._rates is not None:
             self._rates.accepted(connection)
         self._clients.connected(connection)
+        if connection.handle is None or not connection.handle.is_provisional:
+            self.registered(connection)
+
+    def registered(self, connection: Connection) -> None:
+        """Add the automatic subscriptions."""
         if self._rules and connection.core.state is State.CONNECTED:
             self._subscribing.subscribe_unasked(
                 connection, subscriptions_for(self._rules, connection.client_id, connection.user_name)

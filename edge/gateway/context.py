@@ -1,18 +1,20 @@
-"""What the components of one edge incarnation share."""
+"""What the components of one edge share."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from contracts.link.port import Link
+from edge.gateway.link.clock import ClusterClock
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.settings.config import GatewayConfig
+from edge.gateway.spool.spool import Spool
 from telemetry.counters import Counters
 
 
-@dataclass(frozen=True)
+@dataclass
 class EdgeContext:
-    """An edge's identity and its connections to the cluster."""
+    """An edge's identity and its link. A spooling edge sets `boot` and `has_store` at each join."""
 
     config: GatewayConfig
     boot: str
@@ -25,3 +27,5 @@ class EdgeContext:
     """Reads those that carry answers, so that they never wait behind a backlog of messages."""
     has_store: bool
     """Whether the cluster keeps sessions beyond their connections."""
+    spool: Spool | None = None
+    clock: ClusterClock = field(default_factory=ClusterClock)

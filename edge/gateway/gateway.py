@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
@@ -26,25 +25,25 @@ from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.subscribing import Subscribing
 from edge.gateway.tracing.tracing import Tracing
 from telemetry.announcements import announce
-from telemetry.health import Check
 from telemetry.node.indicators import Indicators
 from telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
+    from edge.gateway.access.retried import RetriedAccess
 
 
 class Edge:
     """Terminates MQTT. Create it in the event loop, then call `prepare` and `listen`."""
 
     def __init__(
-        self, context: EdgeContext, checks: Mapping[str, Check], coordinator: Indicators | None
+        self, context: EdgeContext, link_indicators: Indicators, coordinator: Indicators | None
     ) -> None:
         """Connect the components.
 
         Args:
             context: The node's identity and link.
-            checks: Further readiness checks.
+            link_indicators: Further checks and gauges.
             coordinator: The indicators of a coordinator in this process.
 
         Raises:
@@ -95,16 +94,20 @@ class Edge:
         )
         connect = partial(Connection, handler, config.mqtt_limits, Outbox(), config.max_unsent_bytes, tracing)
         self.listeners = Listeners(config, connect, counters, config.max_packet_size, config.connection_rates)
-        self._monitoring = Monitoring(
-            context, clients, local, publishing, self.listeners, self._access, checks, coordinator
+        self.monitoring = Monitoring(
+            context, clients, local, publishing, self.listeners, self._access, link_indicators, coordinator
         )
-        self.indicators = self._monitoring.indicators
+        self.indicators = self.monitoring.indicators
 
     async def prepare(self) -> None:
         """Remove what an earlier incarnation has left, and begin to read messages."""
+        self.start_reading()
+        await self.subscribing.remove_leftovers()
+
+    def start_reading(self) -> None:
+        """The part of `prepare` that is needed only once in a process."""
         self.context.messages.start()
         self._tracing.start()
-        await self.subscribing.remove_leftovers()
 
     async def listen(self) -> tuple[str, int]:
         """Accept clients, and print LISTENING. Returns the TCP listener's host and port.
@@ -116,7 +119,7 @@ class Edge:
         if self._access is not None:
             await self._access.start()
         announce("LISTENING", {"node": self.context.config.node} | await self.listeners.open())
-        self._monitoring.start()
+        self.monitoring.start()
         return self.listeners.tcp
 
     async def stop(self) -> None:
@@ -128,23 +131,26 @@ class Edge:
             later.callback(self._tracing.stop)
             later.callback(self.subscribing.stop)
             later.push_async_callback(self.delivery.stop)
-            later.callback(self._monitoring.stop)
+            later.callback(self.monitoring.stop)
             later.push_async_callback(self.sessions.stop)
             if self._access is not None:
                 await self._access.close()
 
-    def _open_access(self) -> Access | None:
+    def _open_access(self) -> Access | RetriedAccess | None:
         """None if all clients are accepted; the identity libraries are then never loaded."""
         config = self.context.config
         if not config.asks_who:
             return None
         from edge.gateway.access.access import open_access
+        from edge.gateway.access.retried import RetriedAccess
 
         url = None if config.database is None else config.database.get_secret_value()
-        return open_access(
-            url,
+        arguments = (
             self.context.counters,
             config.connect_timeout,
             self.sessions.clients.connect,
             self.subscribing.drop_unauthorized,
         )
+        if url is not None and self.context.spool is not None and not url.startswith("sqlite"):
+            return RetriedAccess(url, *arguments)
+        return open_access(url, *arguments)

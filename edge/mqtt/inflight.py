@@ -73,6 +73,12 @@ class InboundFlows:
             return False
         return True
 
+    def inherit(self, earlier: "InboundFlows") -> None:
+        """Add the flows of earlier connections to those of an open one."""
+        flows = {key: state for key, state in (earlier._flows or {}).items() if self.get(key) is None}
+        self._flows = flows | (self._flows or {})
+        self._inherited = {*flows, *(self._inherited or ())}
+
     def resume(self) -> None:
         """A new connection goes on with what is here."""
         self._inherited = set(self._flows) if self._flows else None

@@ -13,6 +13,8 @@ DISCONNECT, EOF, an error    the CONNECT is accepted and earlier subscription ch
 ===========================  ======================================================================
 
 Consecutive packets of one kind are pipelined. PINGREQ, AUTH and acknowledgements of deliveries bypass the backlog.
+
+While subscription changes cannot complete, ``defer_changes`` sets them aside, so that publishes are still answered.
 """
 
 from collections import deque
@@ -20,6 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import ClassVar
 
+from edge.mqtt.deferred import DeferredChanges
 from edge.mqtt.errors import PacketTooLargeError, RemoteProtocolError
 from edge.mqtt.events import OversizeReceived, PublishDropped
 from edge.mqtt.inflight import Inbound
@@ -50,7 +53,9 @@ class OrderedServerConnection(ServerConnection):
         "_change_kind",
         "_change_sizes",
         "_decoding",
+        "_deferred",
         "_ending",
+        "_ends_acknowledged",
         "_is_shedding",
         "_is_will_discarded",
         "_keeps_connect",
@@ -63,9 +68,10 @@ class OrderedServerConnection(ServerConnection):
         self._repeated: Publish | PubRel | None = None  # ahead of the backlog; waits for its identifier
         self._ending: Callable[[], None] | None = None  # behind the backlog
         self._decoding: Iterator[Packet | None] | None = None  # of the backlog's first packet
+        self._deferred: DeferredChanges | None = None
         self._change_sizes: list[int] = []
         self._change_bytes = self._change_kind = 0
-        self._keeps_connect = self._is_will_discarded = self._is_shedding = False
+        self._keeps_connect = self._is_will_discarded = self._is_shedding = self._ends_acknowledged = False
         super().__init__(limits, now)
 
     @property
@@ -89,6 +95,11 @@ class OrderedServerConnection(ServerConnection):
         """Whether the input has ended, and the connection ends after its backlog."""
         return self._ending is not None
 
+    @property
+    def has_unconfirmed_changes(self) -> bool:
+        """Whether the application has yet to confirm a SUBSCRIBE or UNSUBSCRIBE."""
+        return bool(self._change_sizes)
+
     def can_resume(self, *, publishes_durable: bool) -> bool:
         """Whether ``resume`` would make progress."""
         if self._state is not State.CONNECTED:
@@ -96,7 +107,14 @@ class OrderedServerConnection(ServerConnection):
         if self._repeated is not None:
             return not self._is_unanswered(self._repeated.packet_id)
         if not self._backlog:
-            return self._ending is not None and not self._change_sizes
+            is_settled = publishes_durable or not self._ends_acknowledged
+            return (
+                self._ending is not None
+                and is_settled
+                and (self._deferred is not None or not self._change_sizes)
+            )
+        if self._deferred is not None:
+            return not self._deferred.blocks(self._backlog[0][0])
         kind = self._backlog[0][0] >> 4
         if _CHANGES >> kind & 1:
             return (
@@ -139,12 +157,32 @@ class OrderedServerConnection(ServerConnection):
         for first, body in frames:
             self._on_unexpected(first, body)
 
+    def defer_changes(self, *, holds_qos2: bool = False) -> None:
+        """Let later packets pass SUBSCRIBE and UNSUBSCRIBE. With ``holds_qos2``, QoS 2 and what follows it wait."""
+        if self._deferred is None:
+            self._deferred, self._decoding = DeferredChanges(self.limits.maximum_held_bytes), None
+        self._deferred.holds_qos2 = holds_qos2
+        self._update_receivable()
+
+    def restore_changes(self) -> bool:
+        """Put the deferred packets first in the backlog. False if some were dropped: disconnect the client then."""
+        deferred = self._deferred
+        if deferred is not None and deferred.has_overflowed:
+            return False
+        self._deferred = None
+        if deferred is not None and deferred.frames:
+            self._backlog = deque([*deferred.frames, *(self._backlog or ())])
+            self._backlog_bytes += deferred.size
+        self._update_receivable()
+        return True
+
     def keep_connect(self) -> None:
         """Have the CONNECT take effect even if the client closes without sending anything else."""
         self._keeps_connect = True
 
-    def disconnect_after_backlog(self, reason: int) -> None:
-        """Ignore further input, and disconnect when the packets received so far have taken effect."""
+    def disconnect_after_backlog(self, reason: int, *, acknowledged: bool = False) -> None:
+        """Ignore further input, and disconnect when the packets so far have taken effect, or are also acknowledged."""
+        self._ends_acknowledged |= acknowledged
         if self._state is not State.CLOSED and self._ending is None:
             self._ending = partial(self.disconnect, reason)
 
@@ -196,7 +234,8 @@ class OrderedServerConnection(ServerConnection):
     def _update_receivable(self) -> None:
         """Divert packets that may have to wait to ``_on_unexpected``, at no cost to the others."""
         if self._state is State.CONNECTED:
-            is_blocked = self._backlog or self._repeated or self._change_sizes
+            may_wait = self._change_sizes if self._deferred is None else self._deferred.holds_qos2
+            is_blocked = self._backlog or self._repeated or may_wait
             self._receivable = _ALL & ~(_ORDERED if is_blocked else _CHANGES)
 
     def _on_unexpected(self, first: int, body: bytes) -> None:
@@ -226,6 +265,10 @@ class OrderedServerConnection(ServerConnection):
     def _process(self, backlog: deque[tuple[int, bytes]]) -> int:
         first, body = backlog[0]
         kind, decoded = first >> 4, 0
+        if _CHANGES >> kind & 1 and self._deferred is not None:
+            self._deferred.add(backlog.popleft(), len(body) + _OVERHEAD)
+            self._backlog_bytes -= len(body) + _OVERHEAD
+            return decoded
         if _CHANGES >> kind & 1:
             decoded = min(len(body), STEP_BYTES)
             self._decoding = self._decoding or read_in_steps(first, body, self._version)
@@ -282,6 +325,7 @@ class OrderedServerConnection(ServerConnection):
 
     def _end(self, reason_code: int | None, *, will_wanted: bool) -> None:
         self._discard_backlog()
+        self._deferred = None
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
 
     def _discard_backlog(self) -> None:

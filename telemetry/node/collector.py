@@ -29,6 +29,7 @@ GAUGES = {
     "router_unanswered_probes": "Probes that the router has not answered yet.",
     "router_backlog_records": "Records before this node's newest probe that the router has not passed.",
     "event_loop_delay_seconds": "The latest delay of the event loop.",
+    "link_up": "1 while a spooling edge is online, 0 while it only accepts publishes.",
     "remote_edges": "Remote edges that this coordinator serves.",
 }
 """Help texts by name. A process has the gauges of its roles."""

@@ -74,6 +74,12 @@ class StatusReporter:
         for report in (self._values, self._history, self._status):
             report.start()
 
+    def rejoined(self, boot: str) -> None:
+        """Report as another incarnation from now on."""
+        self._identity = replace(self._identity, boot=boot)
+        if self._status.is_running:
+            self._write_status()
+
     def stop(self) -> None:
         """Write the final records; the caller flushes them."""
         if self._history.is_running:

@@ -21,6 +21,7 @@ from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders
 from identity.unauthorized import UnauthorizedClients
 from telemetry.counters import Counters
+from telemetry.health import Check
 
 _NO_PROVIDERS = Authentication()
 
@@ -70,6 +71,11 @@ class Access:
     def in_force(self) -> Authentication:
         """The active providers, for status reports."""
         return self._in_force if self._chains is None else self._chains.in_force
+
+    @property
+    def checks(self) -> dict[str, Check]:
+        """No readiness checks: the providers are loaded before the node listens."""
+        return {}
 
     async def start(self) -> None:
         """Load the block list; call it before accepting clients.
@@ -122,6 +128,12 @@ def open_access(
         return Access(
             settings.chain(), None, counters, timeout, accept, drop_denied, in_force=described(settings)
         )
+    chain, database, chains = load_providers(database_url)
+    return Access(chain, database, counters, timeout, accept, drop_denied, chains)
+
+
+def load_providers(database_url: str) -> tuple[Chain, Database, Chains]:
+    """Open the database and build the first chain. Blocks, and raises as `open_access`."""
     database = open_database(database_url)
     try:
         chains = Chains(StoredProviders(database), StoredCredentials(database))
@@ -129,4 +141,4 @@ def open_access(
     except BaseException:
         database.close()
         raise
-    return Access(chain, database, counters, timeout, accept, drop_denied, chains)
+    return chain, database, chains

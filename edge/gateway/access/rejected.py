@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from contracts.wall_clock import epoch_ms
+from edge.gateway.threads import to_daemon_thread
 from identity.errors import IdentityError
 from identity.unauthorized import Unauthorized
 
@@ -66,6 +67,6 @@ class RejectedClients:
         if not lines:
             return
         try:
-            await asyncio.to_thread(self._record, lines.values())
+            await to_daemon_thread(lambda: self._record(lines.values()))
         except IdentityError as error:
             log.warning("Cannot record %d rejected clients: %s", len(lines), error)

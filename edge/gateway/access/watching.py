@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Protocol
 
 from contracts.wall_clock import epoch_ms
@@ -18,6 +19,7 @@ from edge.gateway.access.authenticator import Authenticator
 from edge.gateway.access.chains import Chains, Rebuilt
 from edge.gateway.access.identities import Identity
 from edge.gateway.connections.connection import Connection
+from edge.gateway.threads import to_daemon_thread
 from edge.mqtt.reason_codes import ReasonCode
 from identity.block_list import Block, BlockList
 from identity.credentials import Credentials
@@ -104,7 +106,7 @@ class Watching:
         Raises:
             DatabaseUnavailableError: The database does not answer.
         """
-        self._take(await asyncio.to_thread(self._ask, {}, set(), []), set(), set())
+        self._take(await to_daemon_thread(partial(self._ask, {}, set(), [])), set(), set())
         self._timer = self._loop.call_later(self._period, self._look_soon)
 
     async def stop(self) -> None:
@@ -125,7 +127,7 @@ class Watching:
         present = list(self._admitted)
         ids = {identity.credentials_id for _, identity in present if identity.credentials_id is not None}
         try:
-            found = await asyncio.to_thread(self._ask, known, ids, present)
+            found = await to_daemon_thread(partial(self._ask, known, ids, present))
         except IdentityError as error:
             if not self._is_unavailable:
                 log.warning("Cannot poll the identity database; retrying: %s", error)

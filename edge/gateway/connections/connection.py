@@ -320,9 +320,9 @@ class Connection(ClientState, asyncio.Protocol):
         self.core.disconnect(reason)
         self.react()
 
-    def disconnect_after_backlog(self, reason: ReasonCode) -> None:
-        """End the connection once the packets received so far have taken effect."""
-        self.core.disconnect_after_backlog(reason)
+    def disconnect_after_backlog(self, reason: ReasonCode, *, acknowledged: bool = False) -> None:
+        """End the connection once the packets received so far have taken effect, or are also acknowledged."""
+        self.core.disconnect_after_backlog(reason, acknowledged=acknowledged)
         self._advance()
 
     def accepted(self) -> None:
@@ -330,6 +330,10 @@ class Connection(ClientState, asyncio.Protocol):
         self._handler.accepted(self)
         self._advance()
         self._watch_deadline()
+
+    def registered(self) -> None:
+        """The cluster has granted the session of a client that was accepted provisionally."""
+        self._handler.registered(self)
 
     def refuse(self, reason: ReasonCode) -> None:
         """Reject a pending CONNECT."""

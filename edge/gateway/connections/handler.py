@@ -37,6 +37,9 @@ class Handler(Protocol[ConnectionT]):
     def accepted(self, connection: ConnectionT) -> None:
         """The client was accepted; no later packet has been handled yet."""
 
+    def registered(self, connection: ConnectionT) -> None:
+        """The cluster has granted the session of a client that was accepted provisionally."""
+
     def auth_received(self, connection: ConnectionT, event: AuthReceived) -> None:
         """Handle an AUTH."""
 

@@ -15,6 +15,9 @@ class PendingRecords:
         self._count: Counter[str] = Counter()
         self._waiting: dict[str, list[Callable[[], None]]] = {}
 
+    def __contains__(self, client_id: str) -> bool:
+        return client_id in self._count
+
     def begin(self, client_id: str, done: Done) -> Done:
         """Count a record. Returns the callback to append it with, which calls `done` first."""
         self.add(client_id)

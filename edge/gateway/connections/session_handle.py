@@ -11,6 +11,7 @@ The owner receives `ConnectionEnded` after ENDING, so the client's next connecti
 from __future__ import annotations
 
 import asyncio
+import time
 import uuid
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -23,11 +24,16 @@ _PREFIX = uuid.uuid4().hex
 _NUMBERS = count(1)
 
 
+def new_connection_id() -> str:
+    """An id that is unique in the cluster."""
+    return f"{_PREFIX}-{next(_NUMBERS)}"
+
+
 class Phase(Enum):
     """The states of a handle."""
 
     HELD = auto()
-    """Waits for an older connection of the same client on this node to end."""
+    """Waits for an older connection of the same client on this node to end, or for a spooling edge's link."""
     ASKING = auto()
     """Waits for the session owner's answer."""
     CONNECTED = auto()
@@ -56,9 +62,18 @@ class SessionHandle:
     """Whether the session had an expiry at CONNECT, or was resumed. A DISCONNECT does not change it."""
     warning: str = ""
     """Shown to administrators with the session."""
-    id: str = field(default_factory=lambda: f"{_PREFIX}-{next(_NUMBERS)}")
+    id: str = field(default_factory=new_connection_id)
     """The connection id, unique in the cluster."""
     phase: Phase = Phase.HELD
+    connected_at: float = field(default_factory=time.monotonic)
+    is_provisional: bool = False
+    """Whether the client has its CONNACK although its session is not resumed yet; only on a spooling edge."""
+    session_present: bool = False
+    """As in its CONNACK."""
+    is_requested: bool = False
+    """Whether a spooling edge knows that the cluster has its `ConnectRequested`."""
+    may_precede_will: bool = False
+    """Whether the will of an earlier connection may be published after what this one has spooled."""
     subscriptions: tuple[Subscription, ...] = ()
     """Of a grant whose last record has not arrived."""
     sent: tuple[int, ...] = ()

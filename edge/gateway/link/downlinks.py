@@ -20,10 +20,10 @@ class Downlinks:
     """Passes each topic's records to the component that follows it."""
 
     def __init__(
-        self, kafka: Kafka, name: str, starts: Mapping[str, int], overrides: Mapping[str, Any] | None = None
+        self, kafka: Kafka, name: str, topics: Iterable[str], overrides: Mapping[str, Any] | None = None
     ) -> None:
-        """Args: `starts` has each topic's end at startup; earlier records were meant for an earlier incarnation."""
-        self._starts = starts
+        self.starts = dict.fromkeys(topics, 0)
+        """By topic; see `skip_to_ends`."""
         self._takers: dict[str | None, Callable[[list[Message]], None]] = {}
         self._reader = LogReader(
             kafka, name, self._take, loop=asyncio.get_running_loop(), overrides=overrides
@@ -35,7 +35,7 @@ class Downlinks:
 
     def start(self) -> None:
         """Start reading all topics, because one that is added later would wait for the fetch in flight."""
-        self._reader.start(TopicPartition(topic, 0, offset) for topic, offset in self._starts.items())
+        self._reader.start(TopicPartition(topic, 0, offset) for topic, offset in self.starts.items())
 
     def stop(self) -> None:
         """Stop reading. Blocks."""
@@ -54,15 +54,20 @@ def open_downlinks(
     own: Iterable[str],
     overrides: Mapping[str, Any] | None = None,
 ) -> tuple[Downlinks, Downlinks]:
-    """The readers for messages and for answers, from the present ends of `own`; raises `KafkaNotReadyError`."""
+    """The readers for messages and for answers, which share the topics in `own`. They do not connect yet."""
+    routed = (topics.downlink(node), topics.share_downlink(node), topics.persisted_downlink(node))
+    answers = [topic for topic in own if topic not in routed]
+    return Downlinks(kafka, "messages", routed, overrides), Downlinks(kafka, "control", answers, overrides)
+
+
+def skip_to_ends(kafka: Kafka, *readers: Downlinks) -> None:
+    """Before `start`, skip the records for earlier incarnations. Blocks; raises `KafkaNotReadyError`."""
     try:
         with Offsets(kafka, timeout=START_TIMEOUT) as offsets:
-            ends = offsets.ends_of([(topic, 0) for topic in own])
+            ends = offsets.ends_of([(topic, 0) for reader in readers for topic in reader.starts])
     except KafkaException as error:
         raise KafkaNotReadyError(
             f"Cannot read this node's topics: {error.args[0].str()}. Check Kafka at {kafka}."
         ) from None
-    starts = {topic: end for (topic, _), end in ends.items()}
-    routed = (topics.downlink(node), topics.share_downlink(node), topics.persisted_downlink(node))
-    messages = {topic: starts.pop(topic) for topic in routed}
-    return Downlinks(kafka, "messages", messages, overrides), Downlinks(kafka, "control", starts, overrides)
+    for reader in readers:
+        reader.starts = {topic: ends[topic, 0] for topic in reader.starts}

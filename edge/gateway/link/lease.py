@@ -6,9 +6,9 @@ import asyncio
 import logging
 import time
 
-from contracts.link.leases import ClusterInfo, DescribeCluster, Heartbeat, Join, LeaseRenewed, Leave
+from contracts.link.leases import ClusterInfo, Heartbeat, Join, LeaseRenewed, Leave
+from edge.gateway.link.clock import ClusterClock
 from edge.gateway.link.remote import RemoteLink
-from edge.gateway.link.replies import ask
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)
@@ -22,6 +22,7 @@ class Lease:
     """Takes, renews and returns the lease."""
 
     def __init__(self, link: RemoteLink, seconds: float) -> None:
+        self.clock = ClusterClock()
         self._link, self._seconds = link, seconds
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
@@ -39,12 +40,17 @@ class Lease:
                 log.warning(
                     "Waiting for a coordinator; run `sluicemq coordinator` or `sluicemq gateway` near Kafka"
                 )
-        return await ask(self._link, DescribeCluster())
+        return await self.clock.synchronize(self._link)
+
+    def stop(self) -> None:
+        """Stop renewing."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self._asked_at = None
 
     def release(self) -> None:
         """Leave the cluster. It must be the incarnation's last write."""
-        if self._timer is not None:
-            self._timer.cancel()
+        self.stop()
         self._link.send(Leave())
 
     def failure(self) -> Failure | None:
@@ -66,3 +72,5 @@ class Lease:
 
     def _renewed(self, _: LeaseRenewed) -> None:
         self._asked_at = None
+        if self.clock.is_due:
+            self.clock.synchronize(self._link)

@@ -43,7 +43,7 @@ class RemoteLink:
         self._queries: dict[int, tuple[Query[Any], Callable[[Any], None]]] = {}
         self._kinds: dict[str, type[Event]] = {}
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
-        self.listen(Committed, self._uplink.committed)
+        self.listen(Committed, self._committed)
         control.follow(topics.events(node), self._take)
 
     @property
@@ -85,6 +85,9 @@ class RemoteLink:
         """See `Link`."""
         self._kinds[kind.__name__] = kind
         self._listeners[kind].append(listener)
+
+    def _committed(self, event: Committed) -> None:
+        self._uplink.committed(event)
 
     def _take(self, records: list[Message]) -> None:
         for record in records:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sized
+from collections.abc import Sized
 from typing import TYPE_CHECKING
 
 from contracts.state_record import COMBINED, EDGE, Authentication
@@ -12,12 +12,13 @@ from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.monitoring.remote_status import RemoteStatus
 from edge.gateway.publish.pipeline import PublishPipeline
-from telemetry.health import Check
+from telemetry.health import degraded
 from telemetry.node.indicators import Indicators
 from telemetry.node.status_reporter import StatusReporter
 
 if TYPE_CHECKING:  # it loads the identity libraries
     from edge.gateway.access.access import Access
+    from edge.gateway.access.retried import RetriedAccess
 
 
 class Monitoring:
@@ -30,11 +31,11 @@ class Monitoring:
         subscriptions: Sized,
         pipeline: PublishPipeline,
         listeners: Listeners,
-        access: Access | None,
-        checks: Mapping[str, Check],
+        access: Access | RetriedAccess | None,
+        link_indicators: Indicators,
         coordinator: Indicators | None,
     ) -> None:
-        """Args: `checks` are the edge's readiness checks; `coordinator` is None on a remote edge."""
+        """Args: `coordinator` is None on a remote edge."""
         config, link = context.config, context.link
         self._clients, self._access = clients, access
         self._exposure = Exposure(config, lambda: listeners.addresses, self._authentication)
@@ -43,13 +44,17 @@ class Monitoring:
             remote = self._remote = RemoteStatus(config.node, link)
             coordinator = Indicators(
                 context.counters,
-                dependencies={"router": remote.router_failure},
+                dependencies={
+                    "router": remote.router_failure
+                    if context.spool is None
+                    else degraded(remote.router_failure)
+                },
                 status={"coordinator": lambda: remote.coordinator},
             )
         counts = {"connections": lambda: clients.connections, "subscriptions": lambda: len(subscriptions)}
-        self.indicators = coordinator | Indicators(
+        own = Indicators(
             context.counters,
-            components=checks,
+            components={} if access is None else access.checks,
             gauges={
                 **counts,
                 "publishes_held_bytes": lambda: pipeline.ingress.held_bytes,
@@ -63,6 +68,7 @@ class Monitoring:
                 "unauthenticated_listeners": self._exposure.check,
             },
         )
+        self.indicators = coordinator | link_indicators | own
         self._reporter = StatusReporter(
             config,
             context.boot,
@@ -79,6 +85,10 @@ class Monitoring:
         if self._remote is not None:
             self._remote.start()
         self._reporter.start()
+
+    def joined(self, boot: str) -> None:
+        """A spooling edge has begun an incarnation."""
+        self._reporter.rejoined(boot)
 
     def stop(self) -> None:
         """Write the final reports. Call it after the clients have disconnected, and before the link stops."""

@@ -46,7 +46,7 @@ class Clients:
         wills: WillPublishing,
         delivery: PersistentSessions,
     ) -> None:
-        self._node, self._boot = context.config.node, context.boot
+        self._node, self._context = context.config.node, context
         self._counters, self._link = context.counters, context.link
         self._registry, self._events, self._wills, self._delivery = registry, events, wills, delivery
         self._policy = ConnectPolicy(context)
@@ -59,7 +59,7 @@ class Clients:
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Request the session of an authenticated client."""
-        if self._link.stalled_for > GRANT_TIMEOUT:  # each retry would add to the queue for Kafka (I1)
+        if self._is_congested():
             self._refuse(connection, ReasonCode.SERVER_UNAVAILABLE)
             return
         handle = self._policy.apply(connection, event.packet)
@@ -104,11 +104,11 @@ class Clients:
         if handle.subscriptions:
             answer = replace(answer, subscriptions=(*handle.subscriptions, *answer.subscriptions))
             handle.subscriptions = ()
-        del self._waiting_since[handle]
-        handle.phase = Phase.CONNECTED
+        self._waiting_since.pop(handle, None)
+        handle.phase, handle.session_present = Phase.CONNECTED, answer.session_present
         handle.is_unfed = answer.is_sent_unknown or bool(answer.sent)
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
-        self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle, answer))
+        self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
     def refused(self, answer: Refused) -> None:
         """Reject the client."""
@@ -123,7 +123,7 @@ class Clients:
         """End a connection. A `ConnectionEnded` always follows, which also lifts a fence."""
         handle = self._find(wanted.connection)
         if handle is None:
-            ended = Ended(self._node, self._boot, wanted.connection, None, epoch_ms())
+            ended = Ended(self._node, self._context.boot, wanted.connection, None, epoch_ms())
             self._events.send(wanted.client_id, ended)
             return
         self._registry[handle].is_given_up |= wanted.is_lost
@@ -157,6 +157,13 @@ class Clients:
 
     # connecting
 
+    def _is_congested(self) -> bool:
+        """Whether each retry of a client would add to a queue that does not move (I1)."""
+        return self._link.stalled_for > GRANT_TIMEOUT
+
+    def _send(self, handle: SessionHandle, event: ConnectRequested | Ended) -> None:
+        self._events.send(handle.client_id, event)
+
     def _find(self, connection_id: str) -> SessionHandle | None:
         connection = self._registry.get(connection_id)
         return None if connection is None else connection.handle
@@ -172,7 +179,7 @@ class Clients:
         handle.phase = Phase.ASKING
         request = ConnectRequested(
             self._node,
-            self._boot,
+            self._context.boot,
             handle.id,
             handle.clean_start,
             handle.expiry,
@@ -184,8 +191,9 @@ class Clients:
             connection.host,
             connection.keep_alive,
             will_of(connection),
+            connected_at_ms=self._context.clock.epoch_ms(handle.connected_at),
         )
-        self._events.send(client_id, request)
+        self._send(handle, request)
 
     def _sweep(self) -> None:
         oldest = self._loop.time() - GRANT_TIMEOUT
@@ -201,14 +209,16 @@ class Clients:
         self._counters.refused += 1
         connection.refuse(reason)
 
-    def _accept(self, handle: SessionHandle, answer: Granted, session: Session | None) -> None:
-        if handle.phase is not Phase.CONNECTED:
-            return  # it left while its session was loading
+    def _accept(self, handle: SessionHandle, session: Session | None) -> None:
+        if handle.phase is Phase.CONNECTED:  # it may have left while its session was loading
+            self._send_connack(handle, session)
+
+    def _send_connack(self, handle: SessionHandle, session: Session | None) -> None:
         connection = self._registry[handle]
         self._counters.connects += 1
         is_shortened = handle.requested_expiry and handle.expiry != handle.requested_expiry
         connection.core.accept(
-            answer.session_present,
+            handle.session_present,
             handle.client_id if handle.is_assigned else None,
             session=session,
             is_kept=handle.is_persistent,
@@ -304,7 +314,7 @@ class Clients:
     def _report_end(self, handle: SessionHandle, expiry: int | None, will_delay: int = 0) -> None:
         ended = Ended(
             self._node,
-            self._boot,
+            self._context.boot,
             handle.id,
             expiry,
             epoch_ms(),
@@ -313,7 +323,7 @@ class Clients:
             self._registry[handle].is_will_left,
             handle.is_unfed,
         )
-        self._events.send(handle.client_id, ended)
+        self._send(handle, ended)
 
     def _remove(self, handle: SessionHandle) -> None:
         handle.phase = Phase.OVER

@@ -24,7 +24,7 @@ class ConnectPolicy:
 
     def __init__(self, context: EdgeContext) -> None:
         config = context.config
-        self._node, self._has_store = config.node, context.has_store
+        self._node, self._context = config.node, context
         self._types, self._longest = config.client_types, config.longest_sessions
 
     def apply(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
@@ -44,7 +44,9 @@ class ConnectPolicy:
     def _handle(self, connection: Connection, packet: Connect) -> SessionHandle:
         client_id, proven = connection.client_id, connection.client_type
         types = self._types if proven is None else self._types.proven(proven)
-        expiry = self._longest.of_connect(packet) if self._has_store and types.can_keep(client_id) else 0
+        expiry = (
+            self._longest.of_connect(packet) if self._context.has_store and types.can_keep(client_id) else 0
+        )
         return SessionHandle(
             client_id,
             types.of(client_id),

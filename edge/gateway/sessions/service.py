@@ -6,6 +6,7 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
+from edge.gateway.offline.clients import SpoolingClients
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.answers import Answers
 from edge.gateway.sessions.changes import Changes
@@ -31,7 +32,12 @@ class Sessions:
         delivery: PersistentSessions,
     ) -> None:
         wills = WillPublishing(events.send, publishing.ingress.submit, watchdog.check)
-        self.clients = Clients(context, registry, events, wills, delivery)
+        parts = context, registry, events, wills, delivery
+        self.clients = (
+            Clients(*parts)
+            if context.spool is None
+            else SpoolingClients(*parts, context.spool, subscribing.holds_any)
+        )
         self._events = events
         self._answers = Answers(context, self.clients, Changes(context.link, registry, subscribing))
         watchdog.on_frozen(self.clients.give_up)

@@ -67,6 +67,10 @@ class Subscribing:
         """Discard the messages and clean-session subscriptions of earlier incarnations. Await it before listening."""
         await asyncio.gather(ask(self._link, RemoveLeftovers()), self._floors.load())
 
+    def holds_any(self, connection: Connection) -> bool:
+        """Whether a connection has a subscription."""
+        return bool(self._registry.local.view(connection))
+
     def subscribe(
         self, connection: Connection, event: SubscribeReceived, answer: Answer | None = None
     ) -> None:

@@ -25,6 +25,7 @@ from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.limits.longest import Longest
+from edge.gateway.link.clock import ClusterClock
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.client_types import ClientTypes
 from edge.mqtt.limits import ServerLimits
@@ -61,7 +62,12 @@ class House:
             node="gw1", client_types=ClientTypes(), longest_sessions=longest or Longest()
         )
         context = SimpleNamespace(
-            config=config, boot="boot", counters=Counters(), link=self.link, has_store=persistence
+            config=config,
+            boot="boot",
+            counters=Counters(),
+            link=self.link,
+            has_store=persistence,
+            clock=ClusterClock(),
         )
         self.clients = Clients(context, self.registry, self, self, self)
         self.outbox = Outbox()

@@ -1,0 +1,41 @@
+"""The persistent sessions that an edge has served. They decide Session Present while it is offline."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+
+from contracts.session_event import NEVER
+from contracts.wall_clock import epoch_ms
+from edge.gateway.spool.spool import Spool
+
+_PREFIX = "session/"
+_LIMIT = 100_000  # sessions; the least recently used one is forgotten
+
+
+class KnownSessions:
+    """One note in the spool for each: when the session expires, or empty if that is not known."""
+
+    def __init__(self, spool: Spool) -> None:
+        self._spool = spool
+        self._expiries = OrderedDict((key, at) for key, at in spool.notes.items() if key.startswith(_PREFIX))
+
+    def __contains__(self, client_id: str) -> bool:
+        at_ms = self._expiries.get(_PREFIX + client_id)
+        return at_ms is not None and (not at_ms or int(at_ms) > epoch_ms())
+
+    def connected(self, client_id: str, expiry: int) -> None:
+        """A client was accepted, with this session expiry in seconds."""
+        self._set(_PREFIX + client_id, b"" if expiry else None)
+        if len(self._expiries) > _LIMIT:
+            self._set(next(iter(self._expiries)), None)
+
+    def disconnected(self, client_id: str, expiry: int) -> None:
+        """Its session begins to expire."""
+        if expiry != NEVER and (key := _PREFIX + client_id) in self._expiries:
+            self._set(key, b"%d" % (epoch_ms() + expiry * 1_000) if expiry else None)
+
+    def _set(self, key: str, value: bytes | None) -> None:
+        if self._expiries.pop(key, None) != value:
+            self._spool.note(key, value)
+        if value is not None:
+            self._expiries[key] = value
