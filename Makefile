@@ -52,7 +52,7 @@ demo: $(INSTALLED) $(JARS) ## Replay a real data set through two gateways and ch
 bench: $(INSTALLED) $(JARS) ## Measure, each figure beside its peer: table, JSON and plots
 	$(BIN)/python -m bench $(BENCH_ARGS)
 
-chaos: $(INSTALLED) $(JARS) ## Kill and stop parts at random under traffic, and look for every message
+chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
 	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
 
 up: $(INSTALLED) $(JARS) ## Keep a whole stack running on ./data (Ctrl-C stops it)

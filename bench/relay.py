@@ -46,8 +46,9 @@ class KafkaRelay:
         self.bytes_down = 0
         """TCP payload from the broker."""
         self._sockets: set[_Socket] = set()
-        self._is_stalled = False
+        self.is_stalled = False
         self._is_refusing = False
+        self._trigger: tuple[bytes, ...] = ()
         self._closed = asyncio.Event()
         self._loop = uvloop.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="kafka-relay", daemon=True)
@@ -72,7 +73,11 @@ class KafkaRelay:
 
     def stall(self) -> None:
         """Hold back all traffic, including that of new connections and the news that one has closed."""
-        self._is_stalled = True
+        self.is_stalled = True
+
+    def stall_at(self, *parts: bytes) -> None:
+        """Stall at the next chunk from a client that contains all these byte strings; it is held back too."""
+        self._trigger = parts
 
     def resume(self) -> None:
         """Deliver what was held back, and continue."""
@@ -119,7 +124,8 @@ class KafkaRelay:
         self._cut()
 
     def _resume(self) -> None:
-        self._is_stalled = False
+        self._trigger = ()
+        self.is_stalled = False
         for one in list(self._sockets):
             one.flush()
 
@@ -169,7 +175,7 @@ class _Socket(asyncio.Protocol):
 
     def flush(self) -> None:
         """Write the chunks that are due."""
-        while self._queue and self._is_writable and not self._relay._is_stalled:
+        while self._queue and self._is_writable and not self._relay.is_stalled:
             if self._timer or not (transport := self.open_transport):
                 return
             due_at, chunk = self._queue[0]
@@ -215,6 +221,8 @@ class _ClientSocket(_Socket):
 
     def data_received(self, data: bytes) -> None:
         self._relay.bytes_up += len(data)
+        if (trigger := self._relay._trigger) and all(part in data for part in trigger):
+            self._relay.stall()
         self.peer.send(data, self._established_at)
 
     async def _connect(self) -> None:

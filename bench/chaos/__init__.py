@@ -1,5 +1,4 @@
-"""Chaos: numbered traffic while parts are killed and stopped at random, and a verdict on every message.
+"""Chaos testing: numbered traffic under random process and network faults, with a check of every delivery.
 
-`make chaos` runs it. What it decides at random comes from its seed; when things happen is the machine's doing, so the
-same seed tries the same faults in the same order, and not the same microseconds.
+`make chaos` runs it. A seed fixes the faults and their order, but not their exact timing.
 """

@@ -11,16 +11,18 @@ from dataclasses import replace
 from functools import partial
 
 from admin.demo.client import Client
-from admin.stack.embedded import Stack
-from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Struck
+from bench.chaos.deployment import Deployment
+from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Injection
 from bench.chaos.plan import V5, WILLS, Options
 from bench.chaos.recovery import Delivery, Exchange, measure_recovery
-from bench.chaos.run import Chaos, Outcome, Tell
+from bench.chaos.roamer import CLOSED
+from bench.chaos.run import Chaos, Outcome
+from bench.chaos.timeline import Timeline
 from bench.secured_kafka import BROKERS, SecuredKafka
 from edge.mqtt.packets import Connect, Subscription
 
 BrokerFault = tuple[int, str, float]
-"""The broker, the kind of fault, and the seconds for which the broker stays away."""
+"""The broker, the kind of fault, and the seconds for which the broker is unavailable."""
 
 ALL_FAULTS: Sequence[BrokerFault] = [
     (broker, kind, seconds)
@@ -38,24 +40,25 @@ class BrokerFailures(Chaos):
 
     def __init__(
         self,
-        stack: Stack,
+        deployment: Deployment,
         options: Options,
-        tell: Tell,
+        timeline: Timeline,
         cluster: SecuredKafka,
         faults: Sequence[BrokerFault] = ALL_FAULTS,
         warm_up: float = _WARM_UP,
     ) -> None:
-        super().__init__(stack, replace(options, is_roaming=False), tell)
+        super().__init__(deployment, replace(options, is_roaming=False), timeline)
         self._cluster, self._planned, self._warm_up = cluster, faults, warm_up
         self._probes: list[Exchange] = []
 
-    async def _strike(self) -> None:
-        address = self._stack.mqtt[0]
+    async def _inject_faults(self) -> None:
+        await self._components.ready()
+        address = self._deployment.stack.mqtt[0]
         witness = await Client.connect(
             address.host,
             address.port,
             Connect("witness", V5),
-            lambda will: self._complaints.append(f"false will on {will.topic} at {self._run.now():.1f} s"),
+            lambda will: self._timeline.violation(f"false will on {will.topic}"),
         )
         await witness.subscribe(Subscription(f"{WILLS}/#", 1))
         probing = asyncio.create_task(self._probe(witness))
@@ -67,19 +70,17 @@ class BrokerFailures(Chaos):
         finally:
             probing.cancel()
             if witness.ended.done():
-                self._complaints.append("the witness was disconnected")
+                self._timeline.violation("the witness was disconnected")
             witness.drop()
-        self._complaints += [
-            f"{roamer.name} was disconnected at {visit.ended_at:.1f} s"
-            for roamer in self._roamers
-            for visit in roamer.visits
-            if visit.end.startswith("ended by the gateway")
-        ]
+        for roamer in self._roamers:
+            for visit in roamer.visits:
+                if visit.end.startswith(CLOSED):
+                    self._timeline.violation(f"{roamer.name} was disconnected at {visit.ended_at:.1f} s")
 
     async def _fail(self, broker: int, kind: str, seconds: float) -> None:
         cluster = self._cluster
-        at = self._run.now()
-        self._tell(f"{at:6.1f} s  {kind} kafka{broker}")
+        at = self._timeline.now()
+        self._timeline.announce(f"{kind} kafka{broker}")
         if kind == STOP:
             cluster.signal(broker, signal.SIGSTOP)
             await asyncio.sleep(seconds)
@@ -90,42 +91,32 @@ class BrokerFailures(Chaos):
             await asyncio.to_thread(cluster.start, broker)
         await asyncio.to_thread(cluster.wait_in_sync)
         await asyncio.to_thread(cluster.elect_preferred_leaders)  # or it would lead nothing at its next fault
-        self._faults.struck.append(Struck(Fault(f"kafka{broker}", kind), at, self._run.now() - at))
+        self._injections.append(
+            Injection(Fault("kafka", kind), f"kafka{broker}", at, self._timeline.now() - at)
+        )
 
     async def _probe(self, witness: Client) -> None:
         def record(sent_at: float, done: asyncio.Future[int]) -> None:
             if done.exception() is None:
-                self._probes.append((sent_at, self._run.now()))
+                self._probes.append((sent_at, self._timeline.now()))
 
         for number in itertools.cycle(range(_PROBE_TOPICS)):
-            witness.publish(f"probe/{number}", qos=1).add_done_callback(partial(record, self._run.now()))
+            witness.publish(f"probe/{number}", qos=1).add_done_callback(partial(record, self._timeline.now()))
             await asyncio.sleep(_PROBE_INTERVAL)
 
     def _outcome(self) -> Outcome:
-        outcome, deliveries = super()._outcome(), list(self._deliveries())
+        for subscriber in self._subscribers:
+            if count := subscriber.verdict.again:
+                self._timeline.violation(f"{subscriber.plan.name} received {count} duplicates")
+        deliveries = list(self._deliveries())
         # Messages sent just before a fault are the ones that it holds up longest.
-        periods = itertools.pairwise([*(struck.at - _CALM / 2 for struck in outcome.struck), math.inf])
-        struck = [
-            replace(one, recovery=measure_recovery(self._probes, deliveries, *period))
-            for one, period in zip(outcome.struck, periods, strict=True)
-        ]
-        complaints = [
-            *outcome.complaints,
-            *(f"{part} exited {count} times" for part, count in outcome.restarts_unasked.items()),
-            *(
-                f"{verdict.name} got {verdict.again} duplicates"
-                for verdict in outcome.verdicts
-                if verdict.again
-            ),
-        ]
-        return replace(outcome, struck=struck, complaints=complaints)
+        periods = itertools.pairwise([*(one.at - _CALM / 2 for one in self._injections), math.inf])
+        for injection, period in zip(self._injections, periods, strict=True):
+            injection.recovery = measure_recovery(self._probes, deliveries, *period)
+        return super()._outcome()
 
     def _deliveries(self) -> Iterator[Delivery]:
-        exchanges = {
-            key: times for publisher in self._publishers for key, times in publisher.exchanges.items()
-        }
         for subscriber in self._subscribers:
-            for stretch in subscriber.stretches:
-                for arrival in stretch.arrivals:
-                    if times := exchanges.get((arrival.topic, arrival.number)):
-                        yield Delivery(subscriber.plan.name, *times, arrival.at)
+            for message, arrival in subscriber.verdict.deliveries:
+                if message.acknowledged_at is not None:
+                    yield Delivery(subscriber.plan.name, message.sent_at, message.acknowledged_at, arrival.at)

@@ -1,10 +1,11 @@
-"""`python -m bench.chaos`: a stack of its own, a run on it, the report; exit status 1 when anything did not hold."""
+"""`python -m bench.chaos`: start a stack, run, and report. The exit status is 1 after any violation."""
 
 from __future__ import annotations
 
 import shutil
 import sys
 import tempfile
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -16,27 +17,41 @@ from rich.console import Console
 from admin.errors import AdminError
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.chaos.broker_failures import BrokerFailures
+from bench.chaos.deployment import Deployment, relayed_stack, targets_of
+from bench.chaos.faults import schedule
+from bench.chaos.kafka_dump import dump_kafka
 from bench.chaos.plan import GATEWAY_SETTINGS, Options
 from bench.chaos.report import closing_line, faults_table, recovery_table, verdicts_table, write_report
-from bench.chaos.run import Chaos, Outcome, Tell
+from bench.chaos.run import Chaos, Outcome
+from bench.chaos.timeline import Timeline
 from bench.secured_kafka import secured_kafka
 from contracts.kafka_topics import DEFAULT_PREFIX
 
 BATCH_SECONDS = 20
-"""Of the router: short, so that faults meet its rollovers too."""
+"""The router's rollover interval: short, so that faults coincide with rollovers."""
 
 app = typer.Typer(add_completion=False)
 
 
 @app.command()
 def chaos(
-    seed: Annotated[
-        int, typer.Option(help="Decides which faults come in which order, and who goes when.")
-    ] = 1,
+    seed: Annotated[int, typer.Option(help="Seed for the faults and the clients' moves.")] = 1,
     duration: Annotated[float, typer.Option(min=10, help="Seconds of traffic and faults.")] = 600.0,
-    rate: Annotated[float, typer.Option(min=0.1, help="Messages a second of each of 20 publishers.")] = 4.0,
-    gateways: Annotated[int, typer.Option(min=2, max=16, help="How many combined gateways.")] = 3,
-    edges: Annotated[int, typer.Option(min=0, max=16, help="How many edges.")] = 2,
+    rate: Annotated[float, typer.Option(min=0.1, help="Messages per second and publisher.")] = 4.0,
+    gateways: Annotated[int, typer.Option(min=2, max=16, help="Number of combined gateways.")] = 3,
+    edges: Annotated[
+        int,
+        typer.Option(
+            min=0,
+            max=16,
+            help="Number of edges: in turn with a spool, without one, and with a spool for QoS 2.",
+        ),
+    ] = 3,
+    routers: Annotated[int, typer.Option(min=1, max=2, help="Number of routers; --cluster runs one.")] = 2,
+    fault: Annotated[
+        list[str] | None,
+        typer.Option(help="Inject only this fault, such as router:stall. Repeatable.", metavar="TARGET:KIND"),
+    ] = None,
     cluster: Annotated[
         bool,
         typer.Option(
@@ -48,61 +63,74 @@ def chaos(
         "bench/results/chaos.json"
     ),
 ) -> None:
-    """Kill and stop gateways, edges, router, sink, Kafka and store in turn, under numbered QoS 1 and 2 traffic.
+    """Kill and freeze components and break their Kafka links, under numbered QoS 1 and 2 traffic.
 
-    Persistent DEVICEs and APPLICATIONs and clean subscribers come and go over all gateways meanwhile. At the end every
-    message is looked for: QoS 2 exactly once, QoS 1 at least once, the order of first copies kept, one live connection
-    for each client id.
+    Clients move between gateways and edges meanwhile. Every delivery is checked for loss, duplication and order.
+    A failed run keeps its data folder, with logs, a timeline and the Kafka records as text.
     """
-    console = Console(width=None if sys.stdout.isatty() else 140)
-    options = Options(seed, duration, rate=rate)
+    if cluster and fault:
+        raise typer.BadParameter("--cluster has a fixed list of faults: omit --fault.")
+    console = Console(width=None if sys.stdout.isatty() else 160, highlight=False, markup=False, emoji=False)
+    options = Options(seed, duration, rate=rate, faults=fault or ())
+    try:
+        schedule(options, targets_of(gateways, edges))
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--fault") from None
     data = Path(tempfile.mkdtemp(prefix="sluicemq-chaos-"))
+    console.print(f"Data folder: {data}")
+    stack_options = StackOptions(
+        data,
+        gateways=gateways,
+        edges=edges,
+        routers=1 if cluster else routers,
+        batch_seconds=BATCH_SECONDS,
+        gateway_settings=GATEWAY_SETTINGS,
+    )
     holds = False
     try:
-        stack_options = StackOptions(
-            data,
-            gateways=gateways,
-            edges=edges,
-            batch_seconds=BATCH_SECONDS,
-            gateway_settings=GATEWAY_SETTINGS,
-        )
-        run = _fail_brokers if cluster else _fail_components
-        outcome = run(stack_options, options, lambda line: console.print(line, highlight=False, markup=False))
-        holds = outcome.holds
-        _show(outcome, console)
-        write_report(outcome, out)
-        console.print(f"wrote {out}", highlight=False)
+        holds = _run(stack_options, options, console, out, on_cluster=cluster)
     except AdminError as error:
-        console.print(f"[red]{error}[/red]", highlight=False)
+        console.print(str(error), style="red")
     finally:
         if holds:
             shutil.rmtree(data, ignore_errors=True)
         else:
-            console.print(f"The data and logs of this run stay in {data}.", highlight=False)
+            console.print(f"Kept the data, logs and timeline in {data}.")
     if not holds:
         raise typer.Exit(1)
 
 
-def _fail_components(stack_options: StackOptions, options: Options, report: Tell) -> Outcome:
-    with embedded_stack(stack_options, report) as stack:
-        return uvloop.run(Chaos(stack, options, report).run())
-
-
-def _fail_brokers(stack_options: StackOptions, options: Options, report: Tell) -> Outcome:
-    report("Starting three Kafka brokers")
-    with secured_kafka(stack_options.data / "brokers") as cluster:
-        on_cluster = replace(stack_options, kafka=cluster.restricted(DEFAULT_PREFIX))
-        with embedded_stack(on_cluster, report) as stack:
-            return uvloop.run(BrokerFailures(stack, options, report, cluster).run())
+def _run(
+    stack_options: StackOptions, options: Options, console: Console, out: Path, *, on_cluster: bool
+) -> bool:
+    data = stack_options.data
+    with ExitStack() as resources:
+        timeline = resources.enter_context(closing(Timeline(data / "logs" / "timeline.log", console.out)))
+        if on_cluster:
+            timeline.announce("Starting three Kafka brokers")
+            cluster = resources.enter_context(secured_kafka(data / "brokers"))
+            stack_options = replace(stack_options, kafka=cluster.restricted(DEFAULT_PREFIX))
+            deployment = Deployment(resources.enter_context(embedded_stack(stack_options, timeline.announce)))
+            outcome = uvloop.run(BrokerFailures(deployment, options, timeline, cluster).run())
+        else:
+            deployment = resources.enter_context(relayed_stack(stack_options, timeline.announce))
+            outcome = uvloop.run(Chaos(deployment, options, timeline).run())
+        _show(outcome, console)
+        write_report(outcome, out)
+        console.print(f"Wrote {out}")
+        if not outcome.holds:
+            write_report(outcome, data / "report.json")
+            dump_kafka(deployment.stack.connection, data / "records", timeline.announce)
+            console.out(
+                f"To trace a message: grep -rwF 'TOPIC#NUMBER' {data}/logs/timeline.log {data}/records"
+            )
+    return outcome.holds
 
 
 def _show(outcome: Outcome, console: Console) -> None:
-    console.print((faults_table if outcome.options.is_roaming else recovery_table)(outcome.struck))
-    if outcome.restarts_unasked:
-        ended = ", ".join(f"{part} {count}" for part, count in outcome.restarts_unasked.items())
-        console.print(f"Parts that ended by themselves and were restarted: {ended}.", highlight=False)
+    console.print((faults_table if outcome.options.is_roaming else recovery_table)(outcome.injections))
     console.print(verdicts_table(outcome))
-    console.print(closing_line(outcome), style="green" if outcome.holds else "bold red", highlight=False)
+    console.out(closing_line(outcome), style="green" if outcome.holds else "bold red")
 
 
 def main() -> None:

@@ -1,114 +1,109 @@
-"""Faults: which there are, in what order a seed brings them, and how each is done to a stack. One at a time."""
+"""The faults, their order for a seed, and the record of an injected one. No I/O."""
 
 from __future__ import annotations
 
-import asyncio
-import random
-import time
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+import itertools
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from admin.stack.embedded import Stack
+from bench.chaos.plan import Options
 from bench.chaos.recovery import Recovery
 
-KILL, STOP, TERMINATE = "kill -9", "stop", "SIGTERM"
-_STOPPED = {"kafka": (1.0, 8.0)}
-_STOPPED_OTHERS = (1.0, 14.0)
-"""Seconds of SIGSTOP: from a hiccup to longer than a gateway's session timeout. Kafka's own clients give up later."""
-_CALM = (1.0, 4.0)
-"""Seconds between one fault's end and the next."""
-_SECONDS_TO_RECOVER = 180.0
+KILL, TERMINATE = "kill", "terminate"
+"""SIGKILL or SIGTERM, then a restart."""
+STOP = "stop"
+"""SIGSTOP, then SIGCONT."""
+BRIEF_STOP = "brief-stop"
+"""The same for about the failure detection time, so that the router resumes during a takeover."""
+STALL = "stall"
+"""The Kafka link holds back all traffic, then delivers it, even that of connections closed meanwhile."""
+RESET = "reset"
+"""The Kafka link loses the traffic in flight, and resets all connections for a while."""
+OUTAGE = "outage"
+"""A stall or reset that outlasts an edge's lease or a gateway's group session."""
+OFFLINE_KILL = "offline-kill"
+"""SIGKILL and a restart during a stall or reset."""
+
+_KINDS = {
+    "gateway": (KILL, STOP, STALL, RESET, OUTAGE),
+    "edge": (KILL, STOP, STALL, RESET, OUTAGE),
+    "spool": (KILL, STOP, STALL, RESET, OUTAGE, OFFLINE_KILL),
+    "spool-qos2": (KILL, STALL, OUTAGE, OFFLINE_KILL),
+    "router": (KILL, TERMINATE, STOP, BRIEF_STOP, STALL, RESET),
+    "sink": (KILL, STOP, STALL, RESET),
+    "kafka": (KILL, STOP),
+    "valkey": (KILL, STOP),
+}
 
 
 @dataclass(frozen=True)
 class Fault:
-    """One thing that may happen."""
+    """A kind of failure of a kind of component."""
 
-    part: str
+    target: str
     kind: str
-    """`SIGTERM`, `kill -9`, or `stop`: SIGSTOP, and SIGCONT some seconds later."""
+
+    def __str__(self) -> str:
+        return f"{self.target}:{self.kind}"
 
 
-@dataclass(frozen=True)
-class Struck:
-    """A fault that happened."""
+@dataclass
+class Injection:
+    """A fault that was injected, and its observed effects. Times are seconds since the run began."""
 
     fault: Fault
+    component: str
     at: float
-    """Seconds since the run began."""
-    lasted: float
-    """Until the part, and all others, said that they were ready."""
+    lasted: float = 0.0
+    kafka_connections: int = 0
+    """Open when the link failed."""
+    caught_qos2: bool = False
+    """Whether a gateway's link failed during the produce request of a QoS 2 message."""
+    clients_moved: int = 0
+    """Clients of the node that another one accepted during the fault."""
+    acknowledged_offline: int = 0
+    """Messages that the edge both received and acknowledged without its link."""
+    failover_seconds: float | None = None
+    """Until the standby was active and a new message had been delivered."""
     recovery: Recovery | None = None
     """Measured only while clients stay connected."""
 
+    def __str__(self) -> str:
+        return f"{self.fault} ({self.component})"
 
-def all_faults(gateways: Sequence[str]) -> list[Fault]:
-    """Each kind for each part."""
-    parts = (*gateways, "router", "sink", "kafka", "valkey")
-    return [Fault(part, kind) for part in parts for kind in (KILL, STOP)]
-
-
-def dealt(faults: Sequence[Fault], choice: random.Random) -> Iterator[Fault]:
-    """Faults without end: as from a pack of cards that is shuffled anew when it is used up, so none is left out."""
-    while True:
-        yield from choice.sample(faults, len(faults))
-
-
-class Faults:
-    """Does them to a stack, until told to stop."""
-
-    def __init__(self, stack: Stack, choice: random.Random, tell: Callable[[str], None]) -> None:
-        self.struck: list[Struck] = []
-        self._stack = stack
-        self._choice = choice
-        self._tell = tell
-        self._parts = stack.supervisor.names
-        self._restarts_before = {part: stack.restarts(part) for part in self._parts}
-
-    async def strike_until(self, began_at: float, seconds: float) -> None:
-        """One fault after the other, the last of which begins before so many seconds are over.
-
-        Raises:
-            PartError: A part did not come back.
-        """
-        gateways = [address.node for address in self._stack.mqtt]
-        for fault in dealt(all_faults(gateways), self._choice):
-            await asyncio.sleep(self._choice.uniform(*_CALM))
-            at = time.monotonic() - began_at
-            if at >= seconds:
-                return
-            await self._strike(fault)
-            lasted = time.monotonic() - began_at - at
-            self.struck.append(Struck(fault, at, lasted))
-            self._tell(f"{at:6.1f} s  {fault.kind} {fault.part}, all well after {lasted:.1f} s")
-
-    def restarts_unasked(self) -> dict[str, int]:
-        """How often parts ended that nobody had killed, where any did."""
-        killed = Counter(struck.fault.part for struck in self.struck if struck.fault.kind == KILL)
-        unasked = {
-            part: self._stack.restarts(part) - self._restarts_before[part] - killed[part]
-            for part in self._parts
+    @property
+    def effects(self) -> str:
+        """The effects in words."""
+        counts = {
+            "Kafka connections": self.kafka_connections,
+            "clients moved": self.clients_moved,
+            "acknowledged offline": self.acknowledged_offline,
         }
-        return {part: count for part, count in unasked.items() if count > 0}
+        effects = [f"{count} {name}" for name, count in counts.items() if count]
+        if self.caught_qos2:
+            effects.append("caught a QoS 2 write")
+        if self.failover_seconds is not None:
+            effects.append(f"failover in {self.failover_seconds:.1f} s")
+        return ", ".join(effects)
 
-    async def _strike(self, fault: Fault) -> None:
-        if fault.kind == KILL:
-            restarts = self._stack.kill(fault.part)
-            await asyncio.to_thread(self._stack.wait_restarted, fault.part, restarts, _SECONDS_TO_RECOVER)
-        else:
-            self._stack.pause(fault.part)
-            try:
-                await asyncio.sleep(self._choice.uniform(*_STOPPED.get(fault.part, _STOPPED_OTHERS)))
-            finally:
-                self._stack.resume(fault.part)
-        await self.all_ready()  # One may have gone down with the other.
 
-    async def all_ready(self) -> None:
-        """Wait until each part says that it is.
+def all_faults(targets: Mapping[str, Sequence[str]]) -> list[Fault]:
+    """Every fault of the targets that have a component."""
+    return [Fault(target, kind) for target, kinds in _KINDS.items() if targets.get(target) for kind in kinds]
 
-        Raises:
-            PartError: One does not.
-        """
-        for part in self._parts:
-            await asyncio.to_thread(self._stack.wait_ready, part, _SECONDS_TO_RECOVER)
+
+def schedule(options: Options, targets: Mapping[str, Sequence[str]]) -> Iterator[Fault]:
+    """The faults that the options name, or else endless shuffled rounds of all faults.
+
+    Raises:
+        ValueError: A named fault does not exist for these targets.
+    """
+    faults = all_faults(targets)
+    if not options.faults:
+        choice = options.random("schedule")
+        return (fault for _ in itertools.count() for fault in choice.sample(faults, len(faults)))
+    by_name = {str(fault): fault for fault in faults}
+    try:
+        return iter([by_name[name] for name in options.faults])
+    except KeyError as error:
+        raise ValueError(f"This stack has no fault {error}: choose from {', '.join(by_name)}.") from None

@@ -1,9 +1,10 @@
-"""Who takes part in a run: publishers with their topics, and subscribers with what they must get. Pure data."""
+"""The options of a run, its publishers and subscribers, and what each must receive. Pure data."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from random import Random
 
 from contracts.topics import matches, parse_share
 from edge.mqtt.protocol import ProtocolVersion
@@ -14,37 +15,45 @@ WILLS = "wills"
 """The first level of every will's topic."""
 _APPLICATION = "app-"
 GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*"}
-"""By what the gateways know APPLICATIONs."""
+"""Identifies APPLICATION clients by their id."""
 _GROUPS = 4
-"""Publishers are spread over so many, so that not everybody gets everything."""
+"""Publishers are divided into groups, so that subscribers receive different messages."""
 
 
 @dataclass(frozen=True)
 class Options:
-    """What a run is to be like."""
+    """The options of a run."""
 
     seed: int = 1
     seconds: float = 600.0
-    """How long faults and traffic last; the end, when all that is under way must arrive, comes on top."""
+    """No fault starts after this time. The final drain is extra."""
     publishers: int = 20
     rate: float = 4.0
-    """Messages a second of each publisher."""
+    """Messages per second and publisher."""
     window: int = 50
-    """Messages that a publisher has under way before it waits for acknowledgements."""
-    patience: float = 120.0
-    """Seconds without any progress after which what is missing counts as lost."""
+    """The most unacknowledged messages of one publisher."""
+    patience: float = 90.0
+    """Timeout in seconds for a recovery, and for each step of the final drain."""
     is_roaming: bool = True
-    """Whether clients come and go; otherwise they stay connected and have wills."""
+    """Whether clients reconnect at random; otherwise they stay connected and have wills."""
+    faults: Sequence[str] = ()
+    """TARGET:KIND of faults to inject once each, in order. Empty: all faults, shuffled by the seed."""
+
+    def random(self, user: str) -> Random:
+        """A generator for one user, whose choices then do not depend on the timing of the others."""
+        return Random(f"{self.seed} {user}")  # noqa: S311 - nothing is secret  # nosec B311
 
 
 @dataclass(frozen=True)
 class PublisherPlan:
-    """One publisher: a topic for each QoS, numbered on its own."""
+    """A publisher with a persistent session. Each topic has its own sequence numbers."""
 
     name: str
     version: ProtocolVersion
     topics: tuple[tuple[str, int], ...]
     """(topic, QoS)."""
+    home: str | None = None
+    """The only node that it connects to; None if it roams."""
 
 
 @dataclass(frozen=True)
@@ -53,26 +62,36 @@ class SubscriberPlan:
 
     name: str
     filter: str
-    """One, so that no message matches twice."""
+    """Only one, so that no message matches twice."""
     qos: int
     is_persistent: bool
     version: ProtocolVersion
 
     def wanted(self, topics: Mapping[str, int]) -> dict[str, int]:
-        """Topics → QoS of what is published there, as topics that the filter matches → QoS of what must come."""
+        """Given the publish QoS of all topics, return the delivery QoS of the matching ones."""
         share = parse_share(self.filter)
         filter = share.filter if share else self.filter
         return {topic: min(qos, self.qos) for topic, qos in topics.items() if matches(filter, topic)}
 
 
 def publisher_plans(count: int) -> list[PublisherPlan]:
-    """All publishers; every other one speaks MQTT 5."""
-    plans = []
-    for number in range(count):
-        root = f"{_ROOT}/{number % _GROUPS}/{number}"
-        topics = tuple((f"{root}/q{qos}", qos) for qos in (1, 2))
-        plans.append(PublisherPlan(f"publisher-{number}", V5 if number % 2 else V4, topics))
-    return plans
+    """The roaming publishers; half of them use MQTT 5."""
+    return [
+        PublisherPlan(f"publisher-{number}", V5 if number % 2 else V4, _topics(number, str(number), (1, 2)))
+        for number in range(count)
+    ]
+
+
+def resident_plans(edge: str, levels: Sequence[int]) -> list[PublisherPlan]:
+    """Two publishers that use only one spooling edge, at the QoS levels that it acknowledges offline."""
+    return [
+        PublisherPlan(f"resident-{edge}-{number}", version, _topics(number, edge, levels), edge)
+        for number, version in enumerate((V4, V5))
+    ]
+
+
+def _topics(number: int, name: str, levels: Sequence[int]) -> tuple[tuple[str, int], ...]:
+    return tuple((f"{_ROOT}/{number % _GROUPS}/{name}/q{qos}", qos) for qos in levels)
 
 
 def subscriber_plans() -> list[SubscriberPlan]:
@@ -102,5 +121,5 @@ def shared_subscriber_plans() -> list[SubscriberPlan]:
 
 
 def topics_of(publishers: Iterable[PublisherPlan]) -> dict[str, int]:
-    """All topics → their QoS."""
+    """The publish QoS of every topic."""
     return {topic: qos for publisher in publishers for topic, qos in publisher.topics}

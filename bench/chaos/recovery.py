@@ -16,7 +16,7 @@ Exchange = tuple[float, float]
 
 @dataclass(frozen=True)
 class Delivery:
-    """One message's way to one subscriber."""
+    """The timing of one message for one subscriber."""
 
     subscriber: str
     sent_at: float

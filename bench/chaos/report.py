@@ -11,34 +11,35 @@ from typing import Any
 
 from rich.table import Column, Table
 
-from bench.chaos.faults import Struck
+from bench.chaos.faults import Injection
 from bench.chaos.recovery import GOAL
 from bench.chaos.roamer import role_changes
 from bench.chaos.run import Outcome
+from bench.chaos.verdict import FINDING_KINDS
 
-_WHATS = ("missing", "repeated", "late", "wrong")
-_MOST_FINDINGS = 200
-"""Of one subscriber, in the JSON file; a fault that loses everything needs no more to be understood."""
+_MAX_FINDINGS = 200
+"""Per subscriber in the JSON file. The timeline has all of them."""
+_MAX_VIOLATIONS = 5
+"""In the closing line."""
 
 
-def faults_table(struck: Sequence[Struck]) -> Table:
-    """Faults by part and kind: how many, and the longest until all was well again."""
-    table = Table(Column("fault"), Column("times", justify="right"), Column("longest s", justify="right"))
-    for (part, kind), count in sorted(_counted(struck).items()):
-        longest = max(s.lasted for s in struck if (s.fault.part, s.fault.kind) == (part, kind))
-        table.add_row(f"{kind} {part}", str(count), f"{longest:.1f}")
+def faults_table(injections: Sequence[Injection]) -> Table:
+    """A row for each fault, with its observed effects."""
+    table = Table(Column("at s", justify="right"), "fault", Column("lasted s", justify="right"), "effects")
+    for one in injections:
+        table.add_row(f"{one.at:.0f}", str(one), f"{one.lasted:.1f}", one.effects)
     return table
 
 
-def recovery_table(struck: Sequence[Struck]) -> Table:
+def recovery_table(injections: Sequence[Injection]) -> Table:
     """A row for each fault whose recovery was measured."""
     headings = ("longest PUBACK s", "longest delivery s", f"deliveries resume after s (goal {GOAL:g})")
     table = Table("fault", *(Column(heading, justify="right") for heading in headings), "slowest subscriber")
-    for one in struck:
+    for one in injections:
         if recovery := one.recovery:
             figures = recovery.acknowledgement_stall, recovery.delivery_stall, recovery.delivery_lag
             table.add_row(
-                f"{one.fault.kind} {one.fault.part}",
+                str(one),
                 *(f"{figure:.1f}" for figure in figures),
                 recovery.slowest_subscriber + (" (goal missed)" if recovery.delivery_lag > GOAL else ""),
             )
@@ -51,9 +52,17 @@ def verdicts_table(outcome: Outcome) -> Table:
         Column("subscriber"),
         *(
             Column(name, justify="right")
-            for name in ("connections", "role changes", "delivered", "of", "again (QoS 1)", *_WHATS)
+            for name in (
+                "connections",
+                "role changes",
+                "delivered",
+                "of",
+                "QoS 1 repeats",
+                "overtaken",
+                *FINDING_KINDS,
+            )
         ),
-        title="What became of each message",
+        title="Deliveries",
     )
     for verdict in outcome.verdicts:
         table.add_row(
@@ -63,42 +72,46 @@ def verdicts_table(outcome: Outcome) -> Table:
             f"{verdict.delivered:,}",
             f"{verdict.expected:,}",
             f"{verdict.again:,}",
-            *(f"{verdict.count(what):,}" for what in _WHATS),
+            f"{verdict.overtaken:,}",
+            *(f"{verdict.count(kind):,}" for kind in FINDING_KINDS),
             style="bold red" if verdict.findings else None,
         )
     return table
 
 
 def closing_line(outcome: Outcome) -> str:
-    """One line that says whether all held."""
-    messages, faults = sum(outcome.published.values()), len(outcome.struck)
-    about = f"seed {outcome.options.seed}, {faults} faults, {messages:,} messages"
+    """The result in one line."""
+    injections = outcome.injections
+    about = (
+        f"seed {outcome.options.seed}, {len(injections)} faults,"
+        f" {sum(one.failover_seconds is not None for one in injections)} router failovers,"
+        f" {outcome.published:,} messages,"
+        f" {sum(one.acknowledged_offline for one in injections):,} acknowledged offline"
+    )
     if outcome.holds:
         delivered = sum(verdict.delivered for verdict in outcome.verdicts)
-        return f"All of it held ({about}): {delivered:,} deliveries, QoS 2 exactly once, nothing missing, in order."
-    counted = Counter(finding.what for verdict in outcome.verdicts for finding in verdict.findings)
-    found = ", ".join(f"{counted[what]:,} {what}" for what in _WHATS if counted[what])
-    return f"It did NOT hold ({about}): {'; '.join(filter(None, (found, *outcome.complaints)))}."
+        return f"PASSED ({about}): {delivered:,} deliveries, no violations."
+    first = "; ".join(outcome.violations[:_MAX_VIOLATIONS])
+    return f"FAILED ({about}) with {len(outcome.violations):,} violations: {first}."
 
 
 def as_json(outcome: Outcome) -> dict[str, Any]:
-    """All of it as plain data."""
-    counted = _counted(outcome.struck)
+    """The report as plain data."""
     return {
         "holds": outcome.holds,
         "options": asdict(outcome.options),
-        "faults": {f"{kind} {part}": count for (part, kind), count in sorted(counted.items())},
-        "struck": [asdict(struck) for struck in outcome.struck],
-        "restarts_unasked": outcome.restarts_unasked,
-        "published": sum(outcome.published.values()),
-        "complaints": list(outcome.complaints),
+        "faults": dict(Counter(sorted(map(str, outcome.injections)))),
+        "injections": [asdict(injection) for injection in outcome.injections],
+        "published": outcome.published,
+        "violations": list(outcome.violations),
         "subscribers": {
             verdict.name: {
                 "expected": verdict.expected,
                 "delivered": verdict.delivered,
                 "again": verdict.again,
-                **{what: verdict.count(what) for what in _WHATS},
-                "findings": [asdict(finding) for finding in verdict.findings[:_MOST_FINDINGS]],
+                "overtaken": verdict.overtaken,
+                **{kind: verdict.count(kind) for kind in FINDING_KINDS},
+                "findings": [asdict(finding) for finding in verdict.findings[:_MAX_FINDINGS]],
             }
             for verdict in outcome.verdicts
         },
@@ -107,10 +120,6 @@ def as_json(outcome: Outcome) -> dict[str, Any]:
 
 
 def write_report(outcome: Outcome, file: Path) -> None:
-    """Write the JSON file, and its folder."""
+    """Write the JSON file, creating its folder."""
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps(as_json(outcome), indent=1, ensure_ascii=False) + "\n")
-
-
-def _counted(struck: Sequence[Struck]) -> Counter[tuple[str, str]]:
-    return Counter((one.fault.part, one.fault.kind) for one in struck)

@@ -1,77 +1,43 @@
-"""A client id that comes and goes: one session, taken from gateway to gateway by one connection after the other."""
+"""A client that keeps reconnecting, taking its session from node to node."""
 
 from __future__ import annotations
 
 import asyncio
-import random
-import time
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from itertools import pairwise
-from typing import Any
+from typing import Any, ClassVar
 
 from admin.demo.client import Client, ConnectionLostError, new_session
 from admin.stack.gateway import MqttAddress
+from bench.chaos.context import RunContext
 from bench.chaos.plan import WILLS
 from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 
-_PATIENCE = 8.0
-"""Seconds for a CONNACK, a SUBACK or a farewell; then the client tries elsewhere, as a gateway that is stopped gives
-none."""
-_EXPIRY = 86_400
-"""Seconds for which a persistent session outlives its connection: longer than any run."""
-_PAUSE = 0.3
-"""Seconds before the next attempt to connect."""
+CLOSED = "closed by the gateway or a keep-alive timeout"
+_DROPPED, _DISCONNECTED, _ABANDONED = "dropped", "disconnected", "abandoned"
+_TIMEOUT = 8.0
+"""Seconds to wait for CONNACK or SUBACK before trying another node."""
+_SESSION_EXPIRY = 86_400  # seconds; longer than any run
+_RETRY_SECONDS = 0.3
 
 
 @dataclass
 class Visit:
-    """One connection."""
+    """One accepted connection."""
 
     number: int
-    """The how many-eth attempt it was."""
+    """Counts the client's connection attempts."""
     gateway: str
     began_at: float
     session_present: bool
     ended_at: float | None = None
     end: str = ""
-    """Who ended it and how."""
-
-
-@dataclass(frozen=True)
-class Habits:
-    """How a client comes and goes."""
-
-    stay: tuple[float, float]
-    """Seconds that it stays connected, at least and at most."""
-    away: tuple[float, float]
-    """Seconds that it is away."""
-
-
-@dataclass
-class Run:
-    """What all clients of a run share."""
-
-    addresses: Sequence[MqttAddress]
-    is_roaming: bool = True
-    began_at: float = field(default_factory=time.monotonic)
-    moves: int = 0
-    """Grows with all that happens, so that standing still can be told."""
-    is_settling: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when everybody is to stay where it is."""
-
-    def now(self) -> float:
-        """Seconds since the run began."""
-        return time.monotonic() - self.began_at
-
-    def destinations(self, avoided: str) -> Sequence[MqttAddress]:
-        """Where a client may connect. One that avoids a node changes roles, if the stack has both."""
-        if not avoided:
-            return self.addresses
-        others = [address for address in self.addresses if address.node != avoided]
-        return [address for address in others if _is_edge(address.node) != _is_edge(avoided)] or others
+    """How it ended."""
 
 
 def role_changes(visits: Sequence[Visit]) -> int:
@@ -83,144 +49,183 @@ def _is_edge(node: str) -> bool:
     return node.startswith("edge")
 
 
-Arrived = Callable[[Client, bool], Awaitable[None]]
-"""Told of each new connection, and whether the session was present. May raise ConnectionLostError or TimeoutError."""
+class Roamer(ABC):
+    """Keeps one client id connected most of the time; to its `home` only, if it has one."""
 
-
-class Roamer:
-    """Keeps one client id connected, most of the time."""
+    ONLINE_SECONDS: ClassVar[tuple[float, float]]
+    OFFLINE_SECONDS: ClassVar[tuple[float, float]]
 
     def __init__(
-        self, run: Run, name: str, version: ProtocolVersion, choice: random.Random, *, is_persistent: bool,
-        habits: Habits,
-    ) -> None:  # fmt: skip
+        self,
+        context: RunContext,
+        name: str,
+        version: ProtocolVersion,
+        *,
+        is_persistent: bool,
+        home: str | None = None,
+    ) -> None:
         self.name = name
+        self.can_roam = home is None
+        self.node = ""
+        """Of the current connection or attempt."""
         self.visits: list[Visit] = []
-        self.ghosts: list[Client] = []
-        """Connections that the client has lost touch with; a gateway has to end them."""
-        self.sessions_lost: list[float] = []
-        """When the gateway did not know a session that it should have known."""
+        self.abandoned: list[Client] = []
+        """Connections left open without being read. The broker must close them (I7)."""
         self.client: Client | None = None
-        """The present connection."""
-        self.is_in = asyncio.Event()
-        """Set while there is one, all of whose preparations are done."""
-        self.on_message: Callable[[Publish], None] = lambda _message: None
-        self.on_arrival: Arrived = _nothing_to_do
-        self._run = run
+        """The current connection, once it is prepared."""
+        self._context = context
+        self._timeline = context.timeline
+        self._addresses = context.deployment.addresses(home)
         self._version = version
-        self._choice = choice
+        self._choice = context.options.random(name)
         self._is_persistent = is_persistent
-        self._habits = habits
-        self.attempts = 0
-        """Connections so far, those included that came to nothing."""
+        self._attempts = 0
         self._session = new_session()
-        self._is_moving = asyncio.Event()
-
-    async def roam(self) -> None:
-        """Come and go; once the run settles, stay wherever it is."""
-        avoided = ""
-        while True:
-            client = await self._come_in(avoided)
-            visit = self.visits[-1]
-            visit.end = await self._stay(client)
-            visit.ended_at = self._run.now()
-            avoided = visit.gateway if self._run.is_settling.is_set() else ""
-            self.is_in.clear()
-            self.client = None
-            self._session = client.session
-            if not self._run.is_settling.is_set() and visit.end != "took over":
-                await asyncio.sleep(self._choice.uniform(*self._habits.away))
-
-    def move(self) -> None:
-        """Go to another gateway; `is_in` is set when it is there."""
-        self.is_in.clear()
-        self._is_moving.set()
+        self._moving = asyncio.Event()
 
     @property
-    def unfinished(self) -> int:
-        """Messages from the broker at QoS 2 whose PUBREL has not come."""
-        return len(self.client.session.inbound) if self.client else 0
+    def is_ready(self) -> bool:
+        """Whether it is connected and not about to move."""
+        return self.client is not None and not self._moving.is_set()
 
-    async def _come_in(self, avoided: str) -> Client:
+    @property
+    @abstractmethod
+    def is_drained(self) -> bool:
+        """Whether it waits for no message or acknowledgement."""
+
+    async def roam(self) -> None:
+        """Connect, stay for a while and leave, until cancelled."""
         while True:
-            address = self._choice.choice(self._run.destinations(avoided))
-            self.attempts += 1
-            try:
-                client = await asyncio.wait_for(self._connect(address), _PATIENCE)
-            except (ConnectionLostError, OSError, TimeoutError):
-                await asyncio.sleep(_PAUSE)
-                continue
-            present = client.connected.result().session_present
-            if self._is_persistent and self.visits and not present:
-                self.sessions_lost.append(self._run.now())
-            self.visits.append(Visit(self.attempts, address.node, self._run.now(), present))
-            try:
-                await asyncio.wait_for(self.on_arrival(client, present), _PATIENCE)
-            except (ConnectionLostError, TimeoutError):
-                client.drop()
-                self._session = client.session
-                self.visits[-1].ended_at, self.visits[-1].end = self._run.now(), "came to nothing"
-                continue
-            self.client = client
-            self._run.moves += 1
-            self.is_in.set()
-            return client
+            client = self.client = await self._connect_anywhere()
+            self._moving.clear()
+            await self._stay(client)
+            self.client = None
+            self._ended(await self._leave(client))
+            if not self._moving.is_set() and self.visits[-1].end != _ABANDONED:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(self._choice.uniform(*self.OFFLINE_SECONDS)):
+                        await self._context.draining.wait()
 
-    def _connect(self, address: MqttAddress) -> Awaitable[Client]:
-        is_v5 = self._version is ProtocolVersion.V5
+    def move(self) -> None:
+        """Reconnect now, to another node if possible."""
+        self._moving.set()
+
+    def close(self) -> None:
+        """Drop all connections."""
+        for client in self.abandoned:
+            client.drop()
+        if self.client:
+            self.client.drop()
+
+    @abstractmethod
+    async def _prepare(self, client: Client, session_present: bool) -> None:
+        """Called after each CONNACK. May raise `ConnectionLostError`."""
+
+    @abstractmethod
+    def _receive(self, packet: Publish) -> None:
+        """Called with each delivery."""
+
+    @property
+    def _label(self) -> str:
+        return f"{self.name}/{self._attempts}@{self.node}"
+
+    def _record(self, event: str) -> None:
+        self._timeline.record(f"{self._label} {event}")
+
+    def _ended(self, how: str) -> None:
+        self.visits[-1].ended_at, self.visits[-1].end = self._timeline.now(), how
+        self._record(how)
+
+    def _destinations(self) -> Sequence[MqttAddress]:
+        unvisited = self._context.deployment.spools.keys() - {visit.gateway for visit in self.visits}
+        if spooling := [address for address in self._addresses if address.node in unvisited]:
+            return spooling
+        if not (self._moving.is_set() and self.visits):
+            return self._addresses
+        last = self.visits[-1].gateway
+        others = [address for address in self._addresses if address.node != last] or self._addresses
+        if not self._context.draining.is_set():
+            return others
+        return [address for address in others if _is_edge(address.node) != _is_edge(last)] or others
+
+    async def _connect_anywhere(self) -> Client:
+        while True:
+            try:
+                return await self._connect(self._choice.choice(self._destinations()))
+            except (ConnectionLostError, OSError) as error:
+                self._record(f"failed: {error!r}")
+                await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _connect(self, address: MqttAddress) -> Client:
+        self.node = address.node
+        self._attempts += 1
+        self._record("CONNECT")
+        client = await self._open(address)
+        self._session = client.session
+        present = client.connected.result().session_present
+        self._record(f"CONNACK session_present={present:d}")
+        if self._is_persistent and self.visits and not present:
+            self._timeline.violation(f"{self.name} lost its session at {self.node}")
+        self.visits.append(Visit(self._attempts, self.node, self._timeline.now(), present))
+        try:
+            async with asyncio.timeout(_TIMEOUT):
+                await self._prepare(client, present)
+        except BaseException:
+            client.drop()
+            self._ended("dropped before SUBACK")
+            raise
+        return client
+
+    async def _open(self, address: MqttAddress) -> Client:
+        has_expiry = self._version is ProtocolVersion.V5 and self._is_persistent
         packet = Connect(
             self.name,
             self._version,
             clean_start=not self._is_persistent,
-            # Some notice that their gateway stands still, others wait for it.
-            keep_alive=self._choice.choice((0, 5)),
-            will=None if self._run.is_roaming else Will(f"{WILLS}/{self.name}", b"", qos=1),
-            properties=Properties(session_expiry_interval=_EXPIRY)
-            if is_v5 and self._is_persistent
-            else NO_PROPERTIES,
+            keep_alive=self._choice.choice((0, 5)),  # Only some clients detect a frozen gateway.
+            will=None if self._context.options.is_roaming else Will(f"{WILLS}/{self.name}", b"", qos=1),
+            properties=Properties(session_expiry_interval=_SESSION_EXPIRY) if has_expiry else NO_PROPERTIES,
         )
-        session = self._session if self._is_persistent else None
-        return Client.connect(address.host, address.port, packet, self._take, session)
-
-    def _take(self, message: Publish) -> None:
-        self._run.moves += 1
-        self.on_message(message)
-
-    async def _stay(self, client: Client) -> str:
-        """Stay until it is time to go, or the connection ends; returns how it ended."""
-        moving = asyncio.ensure_future(self._is_moving.wait())
-        settling = asyncio.ensure_future(self._run.is_settling.wait())
+        loop, session = asyncio.get_running_loop(), self._session if self._is_persistent else None
+        _, client = await loop.create_connection(
+            lambda: Client(packet, self._receive, session), address.host, address.port
+        )
+        # Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
+        timeout = loop.call_later(_TIMEOUT, client.drop)
         try:
-            stay = self._choice.uniform(*self._habits.stay) if self._run.is_roaming else None
-            waiting: set[asyncio.Future[Any]] = {client.ended, moving, settling}
-            await asyncio.wait(waiting, timeout=stay, return_when=asyncio.FIRST_COMPLETED)
-            if settling.done():
-                await asyncio.wait(waiting - {settling}, return_when=asyncio.FIRST_COMPLETED)
+            await client.connected
+        except asyncio.CancelledError:
+            client.drop()
+            raise
+        finally:
+            timeout.cancel()
+        return client
+
+    async def _stay(self, client: Client) -> None:
+        moving = asyncio.ensure_future(self._moving.wait())
+        events: set[asyncio.Future[Any]] = {client.ended, moving}
+        try:
+            while True:
+                seconds = self._choice.uniform(*self.ONLINE_SECONDS)
+                done, _ = await asyncio.wait(events, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+                if done or self._context.is_roaming:
+                    return
         finally:
             moving.cancel()
-            settling.cancel()
-        if client.ended.done():
-            reason = client.ended.result()
-            return "ended by the gateway" + (f" ({reason:#04x})" if reason is not None else "")
-        self._is_moving.clear()
-        return await self._leave(client)
 
     async def _leave(self, client: Client) -> str:
-        match self._choice.choice(("dropped", "said goodbye", "took over")):
-            case "dropped":
-                client.drop()
-                await client.ended
-                return "dropped"
-            case "said goodbye":
-                try:
-                    await asyncio.wait_for(client.disconnect(), _PATIENCE)
-                except TimeoutError:
-                    client.drop()
-                return "said goodbye"
-        client.ignore()
-        self.ghosts.append(client)
-        return "took over"
-
-
-async def _nothing_to_do(_client: Client, _present: bool) -> None:
-    pass
+        if client.ended.done():
+            reason = client.ended.result()
+            return CLOSED if reason is None else f"{CLOSED} ({reason:#04x})"
+        how = self._choice.choice((_DROPPED, _DISCONNECTED, _ABANDONED))
+        if how == _ABANDONED:
+            client.ignore()
+            self.abandoned.append(client)
+            closed = f"{self._label} closed after being abandoned"
+            client.ended.add_done_callback(lambda _: self._timeline.record(closed))
+        elif how == _DISCONNECTED:
+            await client.disconnect()
+        else:
+            client.drop()
+            await client.ended
+        return how

@@ -1,153 +1,141 @@
-"""Publishers and subscribers of a run: each a roamer with something to do."""
+"""The publishers and subscribers of a run."""
 
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Mapping
 from functools import partial
 
 from admin.demo.client import Client, ConnectionLostError
-from bench.chaos.plan import Options, PublisherPlan, SubscriberPlan
-from bench.chaos.recovery import Exchange
-from bench.chaos.roamer import Habits, Roamer, Run
-from bench.chaos.verdict import Arrival, Stretch
+from bench.chaos.context import RunContext
+from bench.chaos.messages import Message, number_of
+from bench.chaos.plan import PublisherPlan, SubscriberPlan
+from bench.chaos.roamer import Roamer
+from bench.chaos.verdict import Arrival, Finding, SessionCheck, Verdict
+from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.reason_codes import ReasonCode
 
-_PADDING = b" " + b"x" * 64
-_TAKEN = (
+_ACCEPTED = (
     ReasonCode.SUCCESS,
     ReasonCode.NO_MATCHING_SUBSCRIBERS,
-    # The answer to a PUBREL that is sent again after its PUBCOMP was lost: no error during recovery (section 3.7.2.1).
+    # The response to a PUBREL that is resent after a lost PUBCOMP: not an error during recovery (section 3.7.2.1).
     ReasonCode.PACKET_IDENTIFIER_NOT_FOUND,
 )
-"""What a broker answers that has the message."""
-_PUBLISHERS = Habits(stay=(10.0, 60.0), away=(0.0, 1.0))
-_SUBSCRIBERS = Habits(stay=(2.0, 20.0), away=(0.0, 8.0))
 
 
-class Publisher:
-    """Publishes numbers, each topic's in order; what is not acknowledged goes out again on its next connection."""
+class Publisher(Roamer):
+    """Publishes numbered messages, and resends the unacknowledged ones on its next connection."""
 
-    def __init__(
-        self,
-        run: Run,
-        plan: PublisherPlan,
-        published: dict[str, int],
-        options: Options,
-        choice: random.Random,
-    ) -> None:
-        """Make one; it counts its messages in `published`, by topic."""
+    ONLINE_SECONDS = (10.0, 60.0)
+    OFFLINE_SECONDS = (0.0, 1.0)
+
+    def __init__(self, context: RunContext, plan: PublisherPlan) -> None:
+        super().__init__(context, plan.name, plan.version, is_persistent=True, home=plan.home)
         self.plan = plan
-        self.exchanges: dict[tuple[str, int], Exchange] = {}
-        """By topic and number."""
-        self.refused = 0
-        """Messages that were acknowledged with a reason code that says no."""
-        self.roamer = Roamer(run, plan.name, plan.version, choice, is_persistent=True, habits=_PUBLISHERS)
-        self._run = run
-        self._published = published
-        self._options = options
-        self._under_way: set[asyncio.Future[int]] = set()
-        self._stopping = asyncio.Event()
+        self.in_flight: dict[asyncio.Future[int], Message] = {}
 
     @property
-    def under_way(self) -> int:
-        """Messages that wait for their acknowledgement."""
-        return len(self._under_way)
+    def is_drained(self) -> bool:
+        """Whether all its messages are acknowledged."""
+        return not self.in_flight
 
     async def publish(self) -> None:
-        """Publish at the rate, on one topic after the other, until told to stop."""
-        turn = 0
-        while not self._stopping.is_set():
-            await self.roamer.is_in.wait()
-            if len(self._under_way) < self._options.window:
-                topic, qos = self.plan.topics[turn % len(self.plan.topics)]
-                turn += self.publish_next(topic, qos)
-            try:  # The wait is the pace.
-                await asyncio.wait_for(self._stopping.wait(), 1.0 / self._options.rate)
-            except TimeoutError:
-                pass
+        """Publish on each topic in turn, until the final drain."""
+        options, turn = self._context.options, 0
+        await asyncio.sleep(self._choice.random() / options.rate)  # Spreads the publishers over the interval.
+        while not self._context.draining.is_set():
+            if len(self.in_flight) < options.window:
+                turn += self.publish_next(*self.plan.topics[turn % len(self.plan.topics)])
+            await asyncio.sleep(1 / options.rate)
 
     def publish_next(self, topic: str, qos: int) -> bool:
-        """Publish a topic's next number; False when there is no connection."""
-        client = self.roamer.client
-        if client is None:
+        """Publish a topic's next message; return False if there is no connection."""
+        if self.client is None:
             return False
-        number = self._published[topic]
+        messages = self._context.published[topic]
+        message = Message(topic, len(messages), qos, self._timeline.now(), [self.node])
         try:
-            done = client.publish(topic, b"%d" % number + _PADDING, qos)
+            done = self.client.publish(topic, message.payload, qos)
         except ConnectionLostError:
             return False
-        self._published[topic] = number + 1
-        self._under_way.add(done)
-        done.add_done_callback(partial(self._completed, topic, number, self._run.now()))
+        messages.append(message)
+        self.in_flight[done] = message
+        *_, flow = self._session.outbound.unfinished()
+        self._record(f"sent {message} id={flow.packet_id}")
+        done.add_done_callback(partial(self._acknowledged, flow))
         return True
 
-    def stop(self) -> None:
-        """Publish nothing more."""
-        self._stopping.set()
+    async def _prepare(self, client: Client, _session_present: bool) -> None:
+        flows = {flow.message.tag: flow for flow in client.session.outbound.unfinished()}
+        for done, message in self.in_flight.items():
+            message.sent_through.append(self.node)
+            if flow := flows.get(done):
+                self._record(
+                    f"resent {message} id={flow.packet_id} {'PUBREL' if flow.is_released else 'PUBLISH'}"
+                )
 
-    def _completed(self, topic: str, number: int, sent_at: float, done: asyncio.Future[int]) -> None:
-        self.exchanges[topic, number] = sent_at, self._run.now()
-        self._run.moves += 1
-        self._under_way.discard(done)
-        if done.cancelled() or done.exception() or done.result() not in _TAKEN:
-            self.refused += 1
+    def _receive(self, packet: Publish) -> None:
+        self._timeline.violation(f"{self.name} received {packet.topic!r} without a subscription")
+
+    def _acknowledged(self, flow: Delivery, done: asyncio.Future[int]) -> None:
+        message, reason = self.in_flight.pop(done), done.result()
+        node = message.sent_through[-1]
+        self._record(f"completed {message} id={flow.packet_id} reason={reason:#04x}")
+        if reason not in _ACCEPTED:
+            self._timeline.violation(f"{node} rejected {message} with reason {reason:#04x}")
+            return
+        message.acknowledged_at = self._timeline.now()
+        if message.qos in self._context.deployment.spools.get(node, ()):
+            message.spooled_by = node
 
 
-class Subscriber:
-    """Notes all that comes."""
+class Subscriber(Roamer):
+    """Has every delivery checked as it arrives."""
 
-    def __init__(
-        self, run: Run, plan: SubscriberPlan, published: Mapping[str, int], topics: Mapping[str, int],
-        choice: random.Random,
-    ) -> None:  # fmt: skip
-        """Make one; `published` is how many numbers of each topic there are, which grows."""
+    ONLINE_SECONDS = (2.0, 20.0)
+    OFFLINE_SECONDS = (0.0, 8.0)
+
+    def __init__(self, context: RunContext, plan: SubscriberPlan, topics: Mapping[str, int]) -> None:
+        super().__init__(context, plan.name, plan.version, is_persistent=plan.is_persistent)
         self.plan = plan
-        self.wanted = plan.wanted(topics)
-        self.stretches: list[Stretch] = []
-        self.roamer = Roamer(
-            run, plan.name, plan.version, choice, is_persistent=plan.is_persistent, habits=_SUBSCRIBERS
+        self.verdict = Verdict(plan.name)
+        self._new_check = partial(
+            SessionCheck, self.verdict, plan.wanted(topics), context.published, self._report
         )
-        self.roamer.on_message = self._take
-        self.roamer.on_arrival = self._subscribe
-        self._run = run
-        self._published = published
-        self._highest = dict.fromkeys(self.wanted, -1)
+        self.check = self._new_check()
+        """Of the current session."""
 
     @property
-    def is_complete(self) -> bool:
-        """Whether the last number of each topic has come to the present connection's stretch.
+    def is_drained(self) -> bool:
+        """Whether all required messages and PUBRELs have arrived."""
+        return self.check.is_complete and not self._session.inbound
 
-        Numbers come in order; those that are missing below it do not come any more, and the verdict will name them.
-        """
-        return self.roamer.is_in.is_set() and all(
-            self._highest[topic] >= self._published[topic] - 1
-            for topic in self.wanted
-            if self.stretches[-1].begins[topic] < self._published[topic]
-        )
-
-    async def _subscribe(self, client: Client, session_present: bool) -> None:
-        if self.plan.is_persistent and self.stretches and session_present:
+    async def _prepare(self, client: Client, session_present: bool) -> None:
+        if session_present and self.check.is_subscribed:
             return
-        if not self.plan.is_persistent or not self.stretches:
-            self.stretches.append(Stretch({}))
-            self._highest = dict.fromkeys(self.wanted, -1)
-        stretch = self.stretches[-1]
+        if not self.plan.is_persistent:
+            self.check = self._new_check()
         granted = await client.subscribe(Subscription(self.plan.filter, self.plan.qos))
         if granted != (self.plan.qos,):
-            raise ConnectionLostError(f"{self.plan.name} was granted {granted}.")
-        if not stretch.begins:
-            # What is published from now on must come. What was sent before and is not there yet may.
-            stretch.begins = {topic: self._published[topic] for topic in self.wanted}
+            raise ConnectionLostError(f"{self.name} was granted {granted}.")
+        self._record("SUBACK")
+        if not self.check.is_subscribed:
+            self.check.subscribed()
 
-    def _take(self, message: Publish) -> None:
-        text = message.payload.partition(b" ")[0]
-        number = int(text) if text.isdigit() and message.payload[len(text) :] == _PADDING else -1
-        topic = message.topic
-        if number > self._highest.get(topic, number):
-            self._highest[topic] = number
-        self.stretches[-1].arrivals.append(
-            Arrival(topic, number, message.qos, message.dup, self._run.now(), self.roamer.attempts)
-        )
+    def _receive(self, packet: Publish) -> None:
+        topic, published, now = packet.topic, self._context.published, self._timeline.now()
+        number = number_of(published, topic, packet.payload)
+        self._record(f"received {topic}#{number} id={packet.packet_id} qos={packet.qos} dup={packet.dup:d}")
+        if number < 0:
+            self._record(f"unknown payload {packet.payload!r}")
+        elif (message := published[topic][number]).delivered_at is None:
+            message.delivered_at = now
+        self.check.receive(Arrival(topic, number, packet.qos, now, self._attempts))
+
+    def _report(self, finding: Finding) -> None:
+        description = f"{finding.topic}#{finding.number} is {finding.kind} for {self.name} at {self.node}"
+        if finding.number >= 0:
+            message = self._context.published[finding.topic][finding.number]
+            description += f" (sent at {message.sent_at:.1f} s through {', '.join(message.sent_through)})"
+        self._timeline.violation(description)

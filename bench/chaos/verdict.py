@@ -1,116 +1,175 @@
-"""The verdict: what a subscriber got against what it had to get. Pure.
+"""Checks each delivery as it arrives, against what was published. No I/O.
 
-Numbers of a topic begin with 0. For a persistent session everything counts, over all of its connections: it is one
-*stretch*. For a clean one each connection is a stretch of its own: it owes the numbers from its SUBACK on, up to the
-highest that came, since order tells that those below it had gone out before; the last one owes all up to the end.
+A session must receive every message published after its SUBACK, with first copies in order. A persistent session spans
+all of a client's connections. A clean session may end at any time, so only gaps count, unless it is the last one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+
+from bench.chaos.messages import Message, Published
+
+FINDING_KINDS = MISSING, REPEATED, LATE, WRONG = "missing", "repeated", "late", "wrong"
 
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A message as a subscriber got it."""
+    """A PUBLISH that a subscriber received."""
 
     topic: str
     number: int
-    """-1: a payload that nobody has published."""
+    """-1 for a payload that nobody published."""
     qos: int
-    dup: bool
     at: float
-    """Seconds since the run began."""
     connection: int
-    """The how many-eth of the client."""
 
 
 @dataclass
-class Stretch:
-    """What must have come, in so far as it is one order."""
-
-    begins: Mapping[str, int]
-    """Topic → the first number that must come; lower ones may. Empty until there is a SUBACK: nothing must."""
-    arrivals: list[Arrival] = field(default_factory=list)
-    is_last: bool = False
-    """Whether it lasted to the end of the run."""
-
-
-@dataclass(frozen=True)
 class Finding:
-    """One fault of the broker's."""
+    """A violation for one message. `missing` becomes `late` if the message arrives after all."""
 
-    what: str
-    """`missing`, `repeated` (at QoS 2), `late` (after a later one), or `wrong` (not what was published, or its QoS)."""
+    kind: str
     topic: str
     number: int
-    arrivals: tuple[Arrival, ...] = ()
-    """Of this message, in this stretch."""
 
 
 @dataclass
 class Verdict:
-    """What became of one subscriber."""
+    """The result for one subscriber, over all its sessions."""
 
     name: str
     expected: int = 0
-    """Messages that had to come."""
-    delivered: int = 0
-    """Messages that came, each counted once in each stretch."""
+    deliveries: list[tuple[Message, Arrival]] = field(default_factory=list)
+    """The first copy of each message in each session."""
     again: int = 0
-    """Repeats at QoS 1, which may be."""
+    """Permitted QoS 1 duplicates."""
+    overtaken: int = 0
+    """Permitted reorderings: see `Message.may_follow`."""
     findings: list[Finding] = field(default_factory=list)
 
-    def count(self, what: str) -> int:
-        """How many findings of a kind."""
-        return sum(finding.what == what for finding in self.findings)
+    @property
+    def delivered(self) -> int:
+        """The number of first copies."""
+        return len(self.deliveries)
+
+    def count(self, kind: str) -> int:
+        """The number of findings of a kind."""
+        return sum(finding.kind == kind for finding in self.findings)
 
 
-def judge(
-    name: str, wanted: Mapping[str, int], published: Mapping[str, int], stretches: Iterable[Stretch]
-) -> Verdict:
-    """Judge one subscriber.
+@dataclass
+class _Progress:
+    """One topic in one session."""
+
+    next: int | None = None
+    """The next required number; None before the SUBACK."""
+    highest: int = -1
+    connections: dict[int, list[int]] = field(default_factory=dict)
+    """By number, the connection of each copy."""
+    skipped: set[int] = field(default_factory=set)
+    """Required numbers below `next` that may still arrive."""
+    missing: dict[int, Finding] = field(default_factory=dict)
+
+
+class SessionCheck:
+    """Checks one session's deliveries and adds the results to a verdict.
 
     Args:
-        name: Its name.
-        wanted: Topics that it must get → QoS at which.
-        published: Topic → how many numbers were published there.
-        stretches: What it got.
+        verdict: The subscriber's.
+        wanted: The delivery QoS of each topic that it subscribes to.
+        published: Grows during the run.
+        on_finding: Called as soon as a violation is certain.
     """
-    verdict = Verdict(name)
-    for stretch in stretches:
-        _judge_stretch(verdict, wanted, published, stretch)
-    return verdict
 
+    def __init__(
+        self,
+        verdict: Verdict,
+        wanted: Mapping[str, int],
+        published: Published,
+        on_finding: Callable[[Finding], None],
+    ) -> None:
+        self.is_subscribed = False
+        self._verdict = verdict
+        self._wanted = wanted
+        self._published = published
+        self._on_finding = on_finding
+        self._topics = {topic: _Progress() for topic in wanted}
 
-def _judge_stretch(
-    verdict: Verdict, wanted: Mapping[str, int], published: Mapping[str, int], stretch: Stretch
-) -> None:
-    came: dict[str, dict[int, list[Arrival]]] = {topic: {} for topic in wanted}
-    highest = dict.fromkeys(wanted, -1)
-    for arrival in stretch.arrivals:
+    @property
+    def is_complete(self) -> bool:
+        """Whether every required message has arrived or been reported."""
+        return all(
+            progress.next == len(self._published[topic]) and not progress.skipped
+            for topic, progress in self._topics.items()
+        )
+
+    def subscribed(self) -> None:
+        """Require every message published from now on (I2). Earlier ones are optional."""
+        self.is_subscribed = True
+        for topic, progress in self._topics.items():
+            progress.next = len(self._published[topic])
+
+    def receive(self, arrival: Arrival) -> None:
+        """Check one delivery."""
         topic, number = arrival.topic, arrival.number
-        is_known = topic in wanted and 0 <= number < published[topic]
-        if not is_known or arrival.qos != wanted[topic]:
-            verdict.findings.append(Finding("wrong", topic, number, (arrival,)))
-            continue
-        numbers = came[topic]
-        # What was published before the SUBACK at QoS 1 may have been sent again after it: to others, that was a repeat.
-        may_be_repeat = wanted[topic] == 1 and number < stretch.begins.get(topic, published[topic])
-        if number not in numbers and number < highest[topic] and not may_be_repeat:
-            verdict.findings.append(Finding("late", topic, number, (arrival,)))
-        highest[topic] = max(number, highest[topic])
-        numbers.setdefault(number, []).append(arrival)
-    for topic, numbers in came.items():
-        verdict.delivered += len(numbers)
-        for number, arrivals in numbers.items():
-            if len(arrivals) > 1 and wanted[topic] == 2:
-                verdict.findings.append(Finding("repeated", topic, number, tuple(arrivals)))
+        if number < 0 or arrival.qos != self._wanted.get(topic):
+            self._report(WRONG, topic, number)
+            return
+        message, progress = self._published[topic][number], self._topics[topic]
+        copies = progress.connections.setdefault(number, [])
+        copies.append(arrival.connection)
+        if len(copies) == 1:
+            self._verdict.deliveries.append((message, arrival))
+            self._check_order(message, progress)
+            self._check_gaps(message, progress)
+        # The broker may resend only after a reconnect [MQTT-4.4.0-1], so no failover excuses a duplicate (I4).
+        elif arrival.qos == 2 or copies.count(arrival.connection) > message.max_copies:
+            self._report(REPEATED, topic, number)
+        else:
+            self._verdict.again += 1
+
+    def finish(self) -> None:
+        """Report the acknowledged messages that have not arrived by the end of the run."""
+        for topic, progress in self._topics.items():
+            messages = self._published[topic]
+            self._require(progress, len(messages))
+            for number in sorted(progress.skipped):
+                if messages[number].acknowledged_at is not None:
+                    self._report(MISSING, topic, number)
+
+    def _check_order(self, message: Message, progress: _Progress) -> None:
+        number = message.number
+        if number > progress.highest:
+            progress.highest = number
+        elif number in progress.missing:
+            progress.missing[number].kind = LATE
+        elif number in progress.skipped:
+            self._verdict.overtaken += 1
+        elif message.max_copies == 1:  # Otherwise its first copy may have preceded the subscription.
+            later = self._published[message.topic][number + 1 :]
+            if all(message.may_follow(one) for one in later if one.number in progress.connections):
+                self._verdict.overtaken += 1
             else:
-                verdict.again += len(arrivals) - 1
-        begin = stretch.begins.get(topic, published[topic])
-        end = published[topic] if stretch.is_last else highest[topic] + 1
-        verdict.expected += max(0, end - begin)
-        missing = (number for number in range(begin, end) if number not in numbers)
-        verdict.findings += [Finding("missing", topic, number) for number in missing]
+                self._report(LATE, message.topic, number)
+
+    def _check_gaps(self, message: Message, progress: _Progress) -> None:
+        self._require(progress, message.number + 1)
+        progress.skipped.discard(message.number)
+        for number in sorted(progress.skipped):
+            if number < message.number and not self._published[message.topic][number].may_follow(message):
+                progress.skipped.remove(number)
+                progress.missing[number] = self._report(MISSING, message.topic, number)
+
+    def _require(self, progress: _Progress, end: int) -> None:
+        if progress.next is not None and end > progress.next:
+            progress.skipped.update(range(progress.next, end))
+            self._verdict.expected += end - progress.next
+            progress.next = end
+
+    def _report(self, kind: str, topic: str, number: int) -> Finding:
+        finding = Finding(kind, topic, number)
+        self._verdict.findings.append(finding)
+        self._on_finding(finding)
+        return finding

@@ -45,6 +45,14 @@ def test_a_stall_holds_traffic_back_until_it_ends(relay, send):
     assert send(b"next") == 0
 
 
+def test_a_stall_can_start_at_a_chosen_request(relay, send):
+    relay.stall_at(b"this", b"one")
+    assert send(b"not this") == 0
+    assert send(b"this one", 10 * ROUND_TRIP) == 1
+    relay.resume()
+    assert send(b"this one again") == 0
+
+
 def test_a_client_resends_what_a_cut_discarded(relay, send):
     up = relay.bytes_up
     with relay.stalled():

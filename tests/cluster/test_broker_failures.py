@@ -1,12 +1,16 @@
 """A short version of the chaos run on three brokers."""
 
+from contextlib import closing
+
 import pytest
 
 from admin.stack.embedded import StackOptions, embedded_stack
 from bench.chaos.broker_failures import BrokerFailures
+from bench.chaos.deployment import Deployment
 from bench.chaos.faults import STOP
 from bench.chaos.plan import GATEWAY_SETTINGS, Options
 from bench.chaos.report import closing_line
+from bench.chaos.timeline import Timeline
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
 
@@ -17,9 +21,9 @@ async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster
     options = StackOptions(
         tmp_path, kafka=connection, topic_prefix=prefix, batch_seconds=20, gateway_settings=GATEWAY_SETTINGS
     )
-    with embedded_stack(options) as stack:
+    with embedded_stack(options) as stack, closing(Timeline(tmp_path / "timeline.log", print)) as timeline:
         outcome = await BrokerFailures(
-            stack, Options(publishers=4), print, secured_cluster, [(1, STOP, 25)], warm_up=3
+            Deployment(stack), Options(publishers=4), timeline, secured_cluster, [(1, STOP, 25)], warm_up=3
         ).run()
     assert outcome.holds, closing_line(outcome)
     assert all(verdict.delivered for verdict in outcome.verdicts)

@@ -1,27 +1,41 @@
-"""Which faults a seed brings."""
+"""The fault schedule."""
 
-from __future__ import annotations
-
-import random
 from itertools import islice
 
-from bench.chaos.faults import KILL, STOP, Fault, all_faults, dealt
+import pytest
 
-FAULTS = all_faults(["gw1", "gw2"])
+from bench.chaos.deployment import targets_of
+from bench.chaos.faults import KILL, RESET, STALL, Fault, all_faults, schedule
+from bench.chaos.plan import Options
+
+TARGETS = targets_of(gateways=2, edges=3)
+FAULTS = all_faults(TARGETS)
 
 
-def test_each_part_is_killed_and_stopped() -> None:
-    assert Fault("gw2", KILL) in FAULTS
-    assert Fault("kafka", STOP) in FAULTS
-    assert len(set(FAULTS)) == len(FAULTS) == 2 * 6
+@pytest.mark.parametrize("kind", [KILL, STALL, RESET])
+def test_every_kind_of_kafka_client_is_a_target(kind):
+    assert {fault.target for fault in FAULTS if fault.kind == kind} >= {
+        "gateway",
+        "edge",
+        "spool",
+        "router",
+        "sink",
+    }
 
 
-def test_none_comes_again_before_all_have_come() -> None:
-    dealing = dealt(FAULTS, random.Random(1))
+def test_no_fault_repeats_before_all_have_occurred():
+    faults = schedule(Options(), TARGETS)
     for _ in range(3):
-        assert set(islice(dealing, len(FAULTS))) == set(FAULTS)
+        assert set(islice(faults, len(FAULTS))) == set(FAULTS)
 
 
-def test_a_seed_brings_the_same_faults_again() -> None:
-    one, again, other = (list(islice(dealt(FAULTS, random.Random(seed)), 24)) for seed in ("1", "1", "2"))
+def test_a_seed_fixes_the_order():
+    one, again, other = (list(islice(schedule(Options(seed), TARGETS), 24)) for seed in (1, 1, 2))
     assert one == again != other
+
+
+def test_named_faults_occur_once_in_order():
+    options = Options(faults=["sink:reset", "edge:kill"])
+    assert list(schedule(options, TARGETS)) == [Fault("sink", RESET), Fault("edge", KILL)]
+    with pytest.raises(ValueError, match="no fault 'edge:kill': choose from gateway:kill"):
+        schedule(options, targets_of(gateways=2, edges=0))

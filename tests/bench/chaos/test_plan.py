@@ -1,4 +1,4 @@
-"""Who takes part in a run."""
+"""The clients of a run."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ def test_everything_is_wanted_by_persistent_and_by_clean_sessions_at_both_qos() 
         assert {qos for _, qos in wanted} == {1, 2}
 
 
-def test_what_comes_has_the_lower_qos() -> None:
+def test_deliveries_have_the_lower_qos() -> None:
     topics = topics_of(publisher_plans(20))
     wanted = {plan.name: plan.wanted(topics) for plan in subscriber_plans()}
     assert set(wanted["device-all"].values()) == {1}
     assert wanted["device-exact"] == {"chaos/0/0/q2": 2}
 
 
-def test_applications_are_those_that_the_gateways_take_for_such() -> None:
+def test_the_gateway_setting_selects_the_applications() -> None:
     is_application = re.compile(GATEWAY_SETTINGS["SLUICEMQ_APPLICATION_CLIENTS"]).fullmatch
     applications = [plan for plan in subscriber_plans() if is_application(plan.name)]
     assert {plan.version for plan in applications} == {V4, V5}
@@ -36,6 +36,6 @@ def test_applications_are_those_that_the_gateways_take_for_such() -> None:
     assert not any(is_application(plan.name) for plan in publisher_plans(20))
 
 
-def test_names_are_nobody_elses() -> None:
+def test_client_ids_are_unique() -> None:
     names = [plan.name for plan in publisher_plans(20)] + [plan.name for plan in subscriber_plans()]
     assert len(set(names)) == len(names)

@@ -1,90 +1,108 @@
-"""The verdict can say no in each of its ways, and yes."""
-
-from __future__ import annotations
-
-from collections.abc import Iterable
+"""The checker reports every kind of violation at once, and permits only what MQTT and a spool imply."""
 
 import pytest
 
-from bench.chaos.verdict import Arrival, Stretch, Verdict, judge
-
-ONE, TWO = "t/q1", "t/q2"
-WANTED = {ONE: 1, TWO: 2}
+from bench.chaos.messages import Message, number_of
+from bench.chaos.verdict import Arrival, SessionCheck, Verdict
 
 
-def came(topic: str, numbers: Iterable[int], qos: int | None = None) -> list[Arrival]:
-    return [
-        Arrival(topic, number, WANTED.get(topic, 2) if qos is None else qos, False, 0.0, 1)
-        for number in numbers
-    ]
+class Session:
+    """A subscriber to five acknowledged messages, of which `early` precede its SUBACK."""
+
+    def __init__(self, qos, granted=2, early=0):
+        self.messages = [Message("t", number, qos, 0, ["gw1"], acknowledged_at=1) for number in range(5)]
+        self.qos, self.verdict, self.reported = min(qos, granted), Verdict("s"), []
+        self.published = {"t": self.messages[:early]}
+        self.check = SessionCheck(self.verdict, {"t": self.qos}, self.published, self.reported.append)
+        self.check.subscribed()
+        self.published["t"] = self.messages
+
+    def spool(self, *numbers):
+        for number in numbers:
+            self.messages[number].sent_through, self.messages[number].spooled_by = ["edge1"], "edge1"
+
+    def receive(self, *numbers, connection=1):
+        for number in numbers:
+            self.check.receive(Arrival("t", number, self.qos, 2, connection))
+        assert self.reported == self.verdict.findings
+        return [(finding.kind, finding.number) for finding in self.reported]
+
+    def finish(self):
+        self.check.finish()
+        return self.receive()
 
 
-def verdict_of(
-    *arrivals: list[Arrival], published: int = 4, begins: int = 0, is_last: bool = True
-) -> Verdict:
-    stretch = Stretch(dict.fromkeys(WANTED, begins), [one for some in arrivals for one in some], is_last)
-    return judge("s", WANTED, dict.fromkeys(WANTED, published), [stretch])
+def test_a_complete_session_passes():
+    session = Session(2)
+    session.receive(0, 1, 2, 3)
+    assert not session.check.is_complete
+    session.receive(4)
+    assert session.check.is_complete
+    assert (session.finish(), session.verdict.expected, session.verdict.delivered) == ([], 5, 5)
 
 
-def findings(verdict: Verdict) -> list[tuple[str, str, int]]:
-    return [(finding.what, finding.topic, finding.number) for finding in verdict.findings]
+@pytest.mark.parametrize(
+    ("qos", "granted", "is_resent", "connection", "is_permitted"),
+    [
+        (2, 2, True, 2, False),
+        (2, 1, True, 1, False),
+        (1, 1, False, 1, False),
+        (1, 1, True, 1, True),
+        (1, 1, False, 2, True),
+    ],
+)
+def test_a_duplicate_needs_a_reconnect_on_a_qos_1_hop(qos, granted, is_resent, connection, is_permitted):
+    session = Session(qos, granted)
+    if is_resent:
+        session.messages[0].sent_through.append("gw2")
+    session.receive(0)
+    assert session.receive(0, connection=connection) == ([] if is_permitted else [("repeated", 0)])
+    assert session.verdict.again == is_permitted
 
 
-def test_all_of_it() -> None:
-    verdict = verdict_of(came(ONE, range(4)), came(TWO, range(4)))
-    assert (verdict.expected, verdict.delivered, verdict.again, verdict.findings) == (8, 8, 0, [])
+@pytest.mark.parametrize("qos", [1, 2])
+def test_a_gap_is_missing_at_once_and_late_if_it_is_filled(qos):
+    session = Session(qos)
+    assert session.receive(0, 3) == [("missing", 1), ("missing", 2)]
+    assert session.receive(1) == [("late", 1), ("missing", 2)]
+    assert session.finish() == [("late", 1), ("missing", 2), ("missing", 4)]
 
 
-def test_a_repeat_is_allowed_at_qos_1_alone() -> None:
-    verdict = verdict_of(came(ONE, [0, 1, 0, 1, 2, 3]), came(TWO, [0, 1, 2, 3, 2]))
-    assert verdict.again == 2
-    assert findings(verdict) == [("repeated", TWO, 2)]
-    assert len(verdict.findings[0].arrivals) == 2
+@pytest.mark.parametrize(("qos", "late"), [(1, [1]), (2, [1, 2])])
+def test_messages_before_the_suback_are_optional_but_ordered_unless_resent(qos, late):
+    session = Session(qos, early=3)
+    session.messages[2].sent_through.append("gw2")
+    session.receive(3, 1, 2, 4)
+    assert session.finish() == [("late", number) for number in late]
 
 
-@pytest.mark.parametrize("topic", [ONE, TWO])
-def test_what_is_missing(topic: str) -> None:
-    numbers = {ONE: range(4), TWO: range(4)} | {topic: (0, 2)}
-    verdict = verdict_of(came(ONE, numbers[ONE]), came(TWO, numbers[TWO]))
-    assert findings(verdict) == [("missing", topic, 1), ("missing", topic, 3)]
+@pytest.mark.parametrize("early", [0, 3])
+def test_a_spooled_message_may_be_overtaken_only_through_another_node(early):
+    session = Session(1, early=early)
+    session.spool(0, 1, 2)
+    assert session.receive(3, 0) == []
+    assert session.verdict.overtaken == 1
+    assert session.receive(2, 1) == [("late", 1)]
 
 
-def test_the_first_copy_comes_late() -> None:
-    assert findings(verdict_of(came(ONE, [0, 2, 1, 3]), came(TWO, range(4)))) == [("late", ONE, 1)]
+def test_an_overtaken_message_must_still_arrive():
+    session = Session(1)
+    session.spool(0)
+    session.receive(1, 2, 3, 4)
+    assert not session.check.is_complete
+    assert session.finish() == [("missing", 0)]
 
 
-def test_what_was_published_before_the_suback_may_have_been_sent_again() -> None:
-    verdict = verdict_of(came(ONE, [3, 1, 4]), came(TWO, [3, 1, 4]), published=5, begins=2, is_last=False)
-    assert ("late", TWO, 1) in findings(verdict)
-    assert ("late", ONE, 1) not in findings(verdict)
+@pytest.mark.parametrize(("topic", "number", "qos"), [("other", 0, 2), ("t", -1, 2), ("t", 0, 1)])
+def test_another_topic_payload_or_qos_is_wrong(topic, number, qos):
+    session = Session(2)
+    session.check.receive(Arrival(topic, number, qos, 2, 1))
+    assert session.receive() == [("wrong", number)]
 
 
-def test_what_nobody_published() -> None:
-    strange = [came("other", [0]), came(ONE, [4]), came(ONE, [-1]), came(TWO, [0], qos=1)]
-    verdict = verdict_of(came(ONE, range(4)), came(TWO, range(4)), *strange)
-    assert findings(verdict) == [
-        ("wrong", "other", 0),
-        ("wrong", ONE, 4),
-        ("wrong", ONE, -1),
-        ("wrong", TWO, 0),
-    ]
-
-
-def test_a_clean_connection_that_ended_owes_what_came_before_its_newest() -> None:
-    verdict = verdict_of(came(ONE, [1, 2, 4]), came(TWO, [2, 3]), published=9, begins=2, is_last=False)
-    assert findings(verdict) == [("missing", ONE, 3)]
-    assert (verdict.expected, verdict.delivered) == (5, 5)
-
-
-def test_a_clean_connection_that_lasts_owes_all_to_the_end() -> None:
-    verdict = verdict_of(came(ONE, [2, 3]), came(TWO, [2]), begins=2)
-    assert findings(verdict) == [("missing", TWO, 3)]
-
-
-def test_a_connection_without_a_suback_owes_nothing() -> None:
-    assert judge("s", WANTED, dict.fromkeys(WANTED, 4), [Stretch({})]).findings == []
-
-
-def test_what_one_clean_connection_got_the_next_may_get_again() -> None:
-    stretches = [Stretch({TWO: 0}, came(TWO, [0, 1])), Stretch({TWO: 2}, came(TWO, [1, 2]), is_last=True)]
-    assert judge("s", {TWO: 2}, {TWO: 3}, stretches).findings == []
+def test_only_an_intact_payload_has_a_number():
+    session = Session(1)
+    payload = session.messages[3].payload
+    assert number_of(session.published, "t", payload) == 3
+    for topic, other in [("u", payload), ("t", payload[:-1]), ("t", b""), ("t", payload.replace(b"3", b"5"))]:
+        assert number_of(session.published, topic, other) == -1

@@ -1,0 +1,66 @@
+"""Kills and observes the processes of a stack without blocking the clients' event loop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+
+from admin.stack.embedded import Stack
+from admin.stack.gateway import LISTENING
+from admin.stack.router import has_role
+from bench.chaos.timeline import Timeline
+
+_SECONDS_TO_START = 180.0
+_POLL_SECONDS = 0.2
+
+
+class Components:
+    """Distinguishes the exits that the run causes from all others. Waits raise `PartError` on a timeout."""
+
+    def __init__(self, stack: Stack, timeline: Timeline) -> None:
+        self._stack = stack
+        self._timeline = timeline
+        self._known_exits = Counter[str]()
+
+    async def watch(self) -> None:
+        """Report every unexpected exit as a violation, until cancelled."""
+        while True:
+            for name in self._stack.supervisor.names:
+                if self._stack.restarts(name) > self._known_exits[name]:
+                    self._known_exits[name] += 1
+                    self._timeline.violation(f"{name} exited by itself: see logs/{name}.log")
+            await asyncio.sleep(_POLL_SECONDS)
+
+    def end(self, name: str, *, gracefully: bool = False) -> None:
+        """Send SIGKILL or SIGTERM. The supervisor restarts the component."""
+        self._known_exits[name] += 1
+        (self._stack.terminate if gracefully else self._stack.kill)(name)
+
+    async def ready(self, *names: str) -> None:
+        """Wait until these components, or else all, have restarted after the last `end` and are ready."""
+        for name in names or self._stack.supervisor.names:
+            await asyncio.to_thread(
+                self._stack.wait_restarted, name, self._known_exits[name] - 1, _SECONDS_TO_START
+            )
+
+    async def listening(self, node: str) -> None:
+        """Wait until a restarted node accepts clients, with or without Kafka."""
+        wait = self._stack.supervisor.wait_for_restart
+        await asyncio.to_thread(wait, node, self._known_exits[node] - 1, LISTENING, _SECONDS_TO_START)
+
+    async def active_router(self) -> str:
+        """Wait, without a timeout, until one router is active and any other is a standby; return the active one."""
+        while True:
+            active = [router for router in self._stack.routers if await self._has_role(router, "active")]
+            others = [router for router in self._stack.routers if router not in active]
+            if len(active) == 1 and all([await self._has_role(router, "standby") for router in others]):
+                return active[0]
+            await asyncio.sleep(_POLL_SECONDS)
+
+    async def activated(self, router: str) -> None:
+        """Wait, without a timeout, until a router reports that it is active."""
+        while not await self._has_role(router, "active"):  # noqa: ASYNC110 - another process
+            await asyncio.sleep(_POLL_SECONDS)
+
+    async def _has_role(self, router: str, role: str) -> bool:
+        return await asyncio.to_thread(has_role, self._stack.metrics[router], role)

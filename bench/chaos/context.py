@@ -1,0 +1,49 @@
+"""What the clients and the fault injector of a run share."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+
+from admin.errors import AdminError
+from bench.chaos.deployment import Deployment
+from bench.chaos.messages import Published
+from bench.chaos.plan import Options
+from bench.chaos.timeline import Timeline
+
+_POLL_SECONDS = 0.1
+
+
+class StuckError(AdminError):
+    """The broker did not reach an expected state in time."""
+
+
+@dataclass
+class RunContext:
+    """The shared state of a run."""
+
+    deployment: Deployment
+    options: Options
+    timeline: Timeline
+    published: Published
+    is_roaming: bool = False
+    """Whether clients currently reconnect at random."""
+    draining: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set after the last fault: clients stop publishing, and offline ones reconnect."""
+
+    @asynccontextmanager
+    async def expecting(self, what: str) -> AsyncIterator[None]:
+        """Raise `StuckError` if the block outlasts the run's timeout."""
+        try:
+            async with asyncio.timeout(self.options.patience):
+                yield
+        except TimeoutError:
+            raise StuckError(f"timed out after {self.options.patience:g} s waiting for {what}") from None
+
+
+async def until(condition: Callable[[], bool]) -> None:
+    """Poll until a condition holds."""
+    while not condition():  # noqa: ASYNC110 - the conditions span many clients
+        await asyncio.sleep(_POLL_SECONDS)

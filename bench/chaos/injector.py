@@ -1,0 +1,183 @@
+"""Injects one fault at a time, and checks that it had the intended effect.
+
+A restarted sink or standby router is waited for only by the next fault that concerns it, since a JVM starts slowly.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from itertools import takewhile
+
+from bench.chaos.components import Components
+from bench.chaos.context import RunContext, until
+from bench.chaos.deployment import LEASE_SECONDS
+from bench.chaos.faults import (
+    BRIEF_STOP,
+    KILL,
+    OFFLINE_KILL,
+    OUTAGE,
+    RESET,
+    STALL,
+    STOP,
+    TERMINATE,
+    Fault,
+    Injection,
+    schedule,
+)
+from bench.chaos.messages import Message
+from bench.chaos.roamer import Roamer
+
+# Ranges in seconds.
+_BETWEEN_FAULTS = (1.0, 4.0)
+_BEFORE_MOVING = (0.3, 1.0)  # Long enough to leave publishes in flight.
+_DURATIONS = {
+    STOP: (1.0, 14.0),  # On both sides of a gateway's session timeout.
+    BRIEF_STOP: (1.0, 4.0),
+    STALL: (2.0, LEASE_SECONDS - 3.0),
+    RESET: (1.0, LEASE_SECONDS - 3.0),
+    OUTAGE: (LEASE_SECONDS + 5.0, LEASE_SECONDS + 10.0),
+    OFFLINE_KILL: (2.0, 6.0),
+}
+_KAFKA_STOP = (1.0, 8.0)
+_AIM_SECONDS = 3.0
+_LOST_SECONDS = 0.3
+"""A reset discards the traffic of this long, so that some requests have succeeded without a response."""
+
+
+class Injector:
+    """Runs the fault schedule."""
+
+    def __init__(self, context: RunContext, components: Components, roamers: Sequence[Roamer]) -> None:
+        self._context = context
+        self._timeline = context.timeline
+        self._deployment = context.deployment
+        self._components = components
+        self._roamers = roamers
+        self._choice = context.options.random("faults")
+
+    async def run(self) -> AsyncIterator[Injection]:
+        """Yield each fault when it is over.
+
+        Raises:
+            AdminError: A component or the traffic did not recover.
+        """
+        options, timeline = self._context.options, self._timeline
+        ends_at = timeline.now() + options.seconds
+        for fault in schedule(options, self._deployment.targets):
+            await asyncio.sleep(self._choice.uniform(*_BETWEEN_FAULTS))
+            if timeline.now() >= ends_at:
+                return
+            injection = Injection(fault, await self._choose_component(fault), timeline.now())
+            timeline.announce(str(injection))
+            await self._inject(injection)
+            timeline.record(f"{injection} is lifted")
+            async with self._context.expecting(f"deliveries to resume after {injection}"):
+                await self._new_delivery()
+            injection.lasted = timeline.now() - injection.at
+            timeline.announce(f"  over after {injection.lasted:.1f} s. {injection.effects}".rstrip())
+            yield injection
+
+    async def _choose_component(self, fault: Fault) -> str:
+        if fault.target == "router":
+            await self._components.ready(*self._deployment.stack.routers)
+            async with self._context.expecting("exactly one active router"):
+                return await self._components.active_router()
+        component = self._choice.choice(self._deployment.targets[fault.target])
+        # A starting component exits if Kafka or the store is unavailable.
+        await self._components.ready(*([] if fault.target in ("kafka", "valkey") else [component]))
+        return component
+
+    async def _inject(self, injection: Injection) -> None:
+        kind, component, stack = injection.fault.kind, injection.component, self._deployment.stack
+        if kind in (KILL, TERMINATE):
+            self._components.end(component, gracefully=kind == TERMINATE)
+            await self._expect_failover(injection)
+            if injection.fault.target not in ("router", "sink"):
+                await self._components.ready(component)
+        elif kind in (STOP, BRIEF_STOP):
+            stack.pause(component)
+            try:
+                await self._hold(injection)
+            finally:
+                stack.resume(component)
+        else:
+            await self._break_link(injection)
+            await self._components.ready(component)
+
+    async def _break_link(self, injection: Injection) -> None:
+        component = injection.component
+        async with self._link_down(injection):
+            await self._hold(injection)
+            if component in self._deployment.spools:
+                await self._expect_spooling(component, injection.at)
+            if injection.fault.kind == OFFLINE_KILL:
+                self._components.end(component)
+                await self._components.listening(component)
+                await self._expect_spooling(component, self._timeline.now())
+                await asyncio.sleep(self._choice.uniform(*_DURATIONS[OFFLINE_KILL]))
+            injection.acknowledged_offline = len(self._spooled(component, injection.at))
+
+    @asynccontextmanager
+    async def _link_down(self, injection: Injection) -> AsyncIterator[None]:
+        relay, kind = self._deployment.relays[injection.component], injection.fault.kind
+        if kind not in (STALL, RESET):
+            kind = self._choice.choice((STALL, RESET))
+            self._timeline.record(f"{injection} uses a {kind}")
+        injection.kafka_connections = relay.connections
+        if not injection.kafka_connections:
+            self._timeline.violation(f"{injection.component} has no Kafka connection through its relay")
+        if injection.fault.target == "gateway":
+            # The worst moment for I5, which a random one rarely hits: a QoS 2 message is on its way to Kafka.
+            relay.stall_at(
+                self._deployment.stack.topics.publishes.encode(), b"/q2", injection.component.encode()
+            )
+            with suppress(TimeoutError):
+                await asyncio.wait_for(until(lambda: relay.is_stalled), _AIM_SECONDS)
+            injection.caught_qos2 = relay.is_stalled
+        with relay.stalled():
+            if kind == STALL:
+                yield
+            else:
+                await asyncio.sleep(_LOST_SECONDS)
+                with relay.refusing():
+                    yield
+
+    async def _hold(self, injection: Injection) -> None:
+        """Let a fault last, while two in three of the node's clients move elsewhere or the standby takes over."""
+        node, kind = injection.component, injection.fault.kind
+        seconds = self._choice.uniform(*(_KAFKA_STOP if node == "kafka" else _DURATIONS[kind]))
+        clients = [one for one in self._roamers if one.is_ready and one.node == node and one.can_roam]
+        if kind != BRIEF_STOP:
+            await self._expect_failover(injection)
+        await asyncio.sleep(delay := self._choice.uniform(*_BEFORE_MOVING))
+        for index, client in enumerate(clients, 1):
+            if index % 3 and client.node == node:
+                client.move()
+        await asyncio.sleep(seconds - delay)
+        injection.clients_moved = sum(client.visits[-1].gateway != node for client in clients)
+
+    async def _expect_failover(self, injection: Injection) -> None:
+        standbys = [router for router in self._deployment.stack.routers if router != injection.component]
+        if injection.fault.target == "router" and standbys:
+            async with self._context.expecting(f"{standbys[0]} to take over"):
+                await self._components.activated(standbys[0])
+                await self._new_delivery()
+            injection.failover_seconds = self._timeline.now() - injection.at
+
+    async def _expect_spooling(self, edge: str, since: float) -> None:
+        levels = set(self._deployment.spools[edge])
+        async with self._context.expecting(f"{edge} to acknowledge messages offline"):
+            await until(lambda: {message.qos for message in self._spooled(edge, since)} == levels)
+
+    async def _new_delivery(self) -> None:
+        since = self._timeline.now()
+        await until(lambda: any(message.delivered_at is not None for message in self._sent(since)))
+
+    def _spooled(self, edge: str, since: float) -> list[Message]:
+        return [message for message in self._sent(since) if message.spooled_by == edge]
+
+    def _sent(self, since: float) -> Iterator[Message]:
+        for messages in self._context.published.values():
+            yield from takewhile(lambda message: message.sent_at > since, reversed(messages))

@@ -1,0 +1,60 @@
+"""The clock and event log of a run."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+
+_SHOWN_IN_A_ROW = 10
+"""Violations printed between two announcements. One defect can cause thousands."""
+
+
+class Timeline:
+    """Writes each event with the local time, as the components' logs do, and the run's time. Thread-safe."""
+
+    def __init__(self, file: Path, show: Callable[[str], None]) -> None:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        self.violations: list[str] = []
+        self._file = file.open("w", encoding="utf-8")
+        self._lock = threading.Lock()
+        self._show = show
+        self._in_a_row = 0
+        self._began_at = time.monotonic()
+
+    def now(self) -> float:
+        """Seconds since the run began."""
+        return time.monotonic() - self._began_at
+
+    def record(self, event: str, *, is_shown: bool = False) -> None:
+        """Log an event."""
+        line = f"{clock_time(time.time())} {self.now():6.1f} s  {event}"
+        with self._lock:
+            self._file.write(line + "\n")
+            if is_shown:
+                self._file.flush()
+                self._show(line)
+
+    def announce(self, event: str) -> None:
+        """Log an event and print it."""
+        self._in_a_row = 0
+        self.record(event, is_shown=True)
+
+    def violation(self, description: str) -> None:
+        """Log and print something that fails the run."""
+        self.violations.append(description)
+        self._in_a_row += 1
+        self.record(
+            f"VIOLATION {len(self.violations)}: {description}", is_shown=self._in_a_row <= _SHOWN_IN_A_ROW
+        )
+
+    def close(self) -> None:
+        """Close the file."""
+        self._file.close()
+
+
+def clock_time(at: float) -> str:
+    """A Unix time as the local time of day, with milliseconds."""
+    return datetime.fromtimestamp(at).astimezone().time().isoformat("milliseconds")
