@@ -34,7 +34,7 @@ class PublishPipeline:
         session_events: SessionEvents,
         watchdog: StallWatchdog,
     ) -> None:
-        self._session_events = session_events
+        self._session_events, self._spool = session_events, context.spool
         self.ingress = Ingress(context, tracing, watchdog, offsets.see)
         self.admission = Admission(self.ingress, context.counters)
         self.probes = Probes(context.link)
@@ -47,4 +47,15 @@ class PublishPipeline:
                 connection.core.confirm_release(packet_id)
                 connection.changed()
 
-        self._session_events.send(connection.client_id, ExchangeReleased(connection.id, packet_id), logged)
+        def spooled(result: Result) -> None:
+            connection.held_bytes -= 1
+            logged(result)
+            if connection.settled is not None and not connection.held_bytes:
+                connection.settled()
+
+        client_id = connection.client_id
+        if self._spool is not None and self._spool.exchanges.is_open(client_id, packet_id):
+            connection.held_bytes += 1  # so that the client's next connection waits for it, as for a publish
+            self._spool.exchanges.release(client_id, packet_id, spooled)
+        else:
+            self._session_events.send(client_id, ExchangeReleased(connection.id, packet_id), logged)

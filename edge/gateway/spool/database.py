@@ -71,14 +71,14 @@ class SpoolDatabase:
         """The batches behind a sequence number, up to the one that reaches `size` bytes."""
         found, query = [], "SELECT * FROM batches WHERE last > ? ORDER BY last"
         with self._explained(), closing(self._db.execute(query, (after,))) as rows:
-            for checksum, *columns in rows:
-                found.append(batch := Batch(*columns))
-                if not isinstance(batch.data, bytes) or zlib.crc32(batch.data) != checksum:
+            for checksum, first, last, stream, booted_at_ms, data in rows:
+                found.append(batch := Batch(first, last, stream, booted_at_ms, data))
+                if not isinstance(data, bytes) or zlib.crc32(data) != checksum:
                     raise SpoolError(
                         f"{batch.length} messages in the spool {self.path} are damaged. Check the disk. To continue "  # noqa: S608 - advice, not a query
                         f"without them, run `DELETE FROM batches WHERE last = {batch.last}` on the file with sqlite3."
                     )
-                if (size := size - len(batch.data)) <= 0:
+                if (size := size - len(data)) <= 0:
                     break
         return found
 

@@ -92,15 +92,15 @@ class SpoolWriter:
 
     async def _run(self) -> None:
         try:
-            while not self._is_closing:
-                await self._wanted.wait()
-                self._wanted.clear()
-                while self._groups or self._deleted < self._backlog.forwarded:
+            while True:
+                if self._groups or self._deleted < self._backlog.forwarded:
                     self._report(await self._attempt())
-                    if self.obstacle is not None:
-                        if self._is_closing:
-                            return
-                        await asyncio.sleep(_PAUSE)
+                    if self.obstacle is None:
+                        continue
+                if self._is_closing:
+                    return
+                self._wanted.clear()
+                await (self._wanted.wait() if self.obstacle is None else asyncio.sleep(_PAUSE))
         except Exception as error:
             self.obstacle = str(error)
             self._on_fatal(error)

@@ -18,7 +18,7 @@ from contracts.retained_record import subscriptions_header
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.delaying import Delaying, SpooledMessage
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from kafkaio.clients import new_transactional_producer
@@ -163,3 +163,10 @@ def test_prepare_rejects_and_postpones_without_side_effects(cluster):
     assert publisher.prepare(messages)[1].message is messages[1]
     publisher.write(SimpleNamespace(produce=lambda *_: None), [accepted])
     assert publisher.prepare(messages)[1] == DELAYED_QUOTA_EXCEEDED
+
+
+def test_a_spooled_delay_has_begun_and_passes_the_quota():
+    publisher = batch_publisher(SimpleNamespace(kafka="", topics=None), delayed_max=1)
+    spooled = SpooledMessage("$delayed/9/t", b"", 1, False, [("published-at", b"1000")])
+    found = [one.slot.due_header for one in publisher.prepare([spooled, spooled])]
+    assert found == [delayed_record.due_header(10_000)] * 2

@@ -129,7 +129,9 @@ class PlayedConnection:
 class Setting:
     """With `is_remote`, messages stay in `link.published`."""
 
-    def __init__(self, max_held=1 << 20, *, on_durable=lambda *_: None, is_remote=False, **options):
+    def __init__(
+        self, max_held=1 << 20, *, on_durable=lambda *_: None, is_remote=False, spool=None, **options
+    ):
         self.kafka, self.connection, self.counters = PlayedKafka(), PlayedConnection(), Counters()
         self.routes, self.quota = PendingRoutes(), DelayedQuota(2)
         self.waiting = []  # at the barrier
@@ -146,7 +148,10 @@ class Setting:
         }
         self.pipeline = PublishPipeline(
             SimpleNamespace(
-                config=SimpleNamespace(**config | options), link=self.link, counters=self.counters
+                config=SimpleNamespace(**config | options),
+                link=self.link,
+                counters=self.counters,
+                spool=spool,
             ),
             SimpleNamespace(see=on_durable),
             SimpleNamespace(active=None),
