@@ -17,18 +17,6 @@ _PYTHON_ERROR = re.compile(r'^( *)  File ".*\n(?:\1 .*\n)*\1(\S.*)', re.M)
 _OWN_ERROR = re.compile(r"^(?:routing|kafkaio)\.errors\.\w+: ")
 _SUMMARY_CHARACTERS = 2_000
 """Enough for a cause and its remedy; Spark can put a whole plan on one line."""
-_CHECKPOINT = re.compile(
-    r"(?:file:)?(?P<file>/\S*?/(?:offsets|commits|metadata|sources)(?:/\S*?)?)(?=[\s,;:'\"\])]|\.\s|\.?$)",
-    re.M,
-)
-_CHECKPOINT_SIGNS = (
-    "Incomplete log file",
-    "log file",
-    "MISSING_BATCH",
-    "batch metadata",
-    "checkpoint",
-    "Permission denied",
-)
 
 
 @dataclass(frozen=True)
@@ -69,12 +57,3 @@ class Failure:
             or ["no reason given"]
         )
         return _OWN_ERROR.sub("", causes[-1].strip())[:_SUMMARY_CHARACTERS]
-
-    def checkpoint_file(self, checkpoint: str) -> str | None:
-        """The file of the checkpoint that the failure is about; None if it is about something else."""
-        if not any(sign in self.text for sign in _CHECKPOINT_SIGNS):
-            return None
-        for match in _CHECKPOINT.finditer(self.text):
-            if match["file"].startswith(checkpoint.rstrip("/")):
-                return match["file"]
-        return None
