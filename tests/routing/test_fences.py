@@ -11,6 +11,7 @@ from routing.hooks.hooks import Hooks
 from routing.pipeline import route
 from routing.transforms.routed import Backlog
 from tests.routing import rows
+from tests.routing.running import running_router
 
 TOPICS = KafkaTopics("p")
 START = 1 << 40
@@ -83,3 +84,25 @@ def test_met_earlier_and_malformed_fences_pass(spark):
 
 def test_a_replay_ignores_fences(spark):
     assert len(plan(spark, fence(99, 99), {}, fences_from=None).collect()) == 1
+
+
+@pytest.mark.live
+@pytest.mark.system
+def test_a_real_time_query_stops_at_a_fence_and_its_replacement_passes(spark, broker, tmp_path):
+    broker.create_nodes("n1")
+    broker.subscribe("c1", "t", "n1")
+    broker.write(b"t", b"before", [], 0)
+    broker.flush()
+    with running_router(spark, broker, tmp_path, batch_seconds=600) as router:
+        records = broker.records(broker.topics.downlink("n1"), seconds=120)
+        assert next(records).value == b"before"
+        broker.subscribe("c2", "new/+", "n1")
+        broker.flush()
+        broker.write(PROBE_KEY.encode(), None, encode_fence_headers([99, 99]), 0)  # no table will meet it
+        broker.write(b"new/1", b"pruned", [], 0)
+        broker.write(b"t", b"after", [], 0)
+        broker.flush()
+        values = (record.value for record in records if record.value != b"before")
+        assert [next(values), next(values)] == [b"pruned", b"after"]
+        assert router.supervisor.cold_starts == 2
+        assert not router.supervisor.chronicle.last_failure
