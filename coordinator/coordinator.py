@@ -58,7 +58,7 @@ class Coordinator:
         sessions = self.sessions = SessionsService(context, subscriptions, publishing, self.forwarding)
         self.intake = Intake(context, subscriptions, publishing)
         checks = {
-            "sessions": sessions.owner.worker.failure,
+            "sessions": lambda: sessions.owner.worker.failure() or publishing.fenced.failure(),
             "shares": sessions.dispatcher.worker.failure,
             "delayed": self.delayed.failure,
             "application_shares": self.application_shares.failure,

@@ -10,6 +10,8 @@ from typing import Any
 from contracts.link.messages import AnswerT, Event, EventT, Query, Request
 from contracts.link.port import Done, InboundMessage, Log
 from coordinator.context import CoordinatorContext
+from coordinator.publishing.node_transactions import Record
+from coordinator.publishing.service import PublishingService
 from coordinator.services import Peer
 
 
@@ -18,8 +20,9 @@ class LocalLink:
 
     is_remote = False
 
-    def __init__(self, context: CoordinatorContext, publish: Callable[[InboundMessage], None]) -> None:
-        self.publish = publish
+    def __init__(self, context: CoordinatorContext, publishing: PublishingService) -> None:
+        self.publish: Callable[[InboundMessage], None] = publishing.publish
+        self._fenced = publishing.fenced
         self._logs, self._services, self._appender = context.logs, context.services, context.appender
         self._loop = asyncio.get_running_loop()
         self._listeners: defaultdict[type, list[Callable[[Any], None]]] = defaultdict(list)
@@ -44,10 +47,14 @@ class LocalLink:
         headers: Sequence[tuple[str, bytes]] = (),
         done: Done | None = None,
         *,
-        connection_id: str = "",  # noqa: ARG002 - only remote edges are fenced
+        connection_id: str = "",
     ) -> None:
         """See `Link`."""
-        self._logs.append(log, key, value, headers, done)
+        if log is Log.DISCARDS:
+            topic, _ = self._logs.destination(log, key)
+            self._fenced.write(connection_id, Record(topic, value, key, headers), done or (lambda _: None))
+        else:
+            self._logs.append(log, key, value, headers, done)
 
     def send(self, request: Request) -> None:
         """See `Link`."""

@@ -23,7 +23,7 @@ class Gateway:
         """Takes and raises what `Coordinator` and `Edge` do."""
         coordinator = self.coordinator = Coordinator(CoordinatorConfig.of(config), on_fatal, has_edge=True)
         self.config, self.counters = config, coordinator.counters
-        link = LocalLink(coordinator.context, coordinator.publishing.publish)
+        link = LocalLink(coordinator.context, coordinator.publishing)
         messages, control = open_downlinks(
             config.connection,
             config.topics,

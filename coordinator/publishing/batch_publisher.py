@@ -1,25 +1,26 @@
-"""Publishes messages in Kafka transactions: those of remote edges and the inbox, wills, and due delayed messages.
+"""Publishes messages in Kafka transactions: persistent QoS 2, wills, due delayed messages, and those of the intake.
 
 A message's retained record and the events of its QoS 2 exchange are part of the same transaction (I5, I9).
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
 from contracts import delayed_record, retained_record, session_event
 from contracts.errors import TopicError
-from contracts.headers import Headers
+from contracts.headers import PACKET_ID, ROUTES, Headers
 from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.link.port import InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
+from contracts.publish_record import packet_id_header
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
+from contracts.will_record import WILL
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delaying import DelayedSlot, Delaying, SpooledMessage
-from coordinator.publishing.publisher import retained_headers, with_packet_id
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders
 from kafkaio import KafkaError, Message
@@ -28,6 +29,9 @@ from kafkaio.producing import OnDelivery
 from kafkaio.record_limits import record_limit
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
+
+Delivered = Callable[[int, KafkaError | None, Message], None]
+"""Gets a delivery report, after the index of the message that the record belongs to."""
 
 _Position = tuple[int, int]
 _ADDED_BYTES = 512  # headers may grow after an edge has accepted a message: the scheduler adds its node id
@@ -93,32 +97,33 @@ class BatchPublisher:
         """Turn a message that must wait into a delayed one, which the scheduler retries. Later ones may overtake it."""
         return Prepared(message, slot=self._delaying.slot_after(0, message.topic))
 
-    def write(self, transaction: Transaction, prepared: Sequence[Prepared]) -> None:
+    def write(
+        self, transaction: Transaction, prepared: Sequence[Prepared], delivered: Delivered | None = None
+    ) -> None:
         """Add messages to an open transaction, in order."""
-        positions: dict[int, _Position | None] = {}  # of the messages that further records refer to
+        positions: dict[int, _Position | None] = {}  # of the messages that are to be retained
 
-        def delivered(index: int, error: KafkaError | None, record: Message) -> None:
+        def located(index: int, error: KafkaError | None, record: Message) -> None:
             if error is None and record.offset() is not None:
                 positions[index] = position_of(record)
+            if delivered:
+                delivered(index, error, record)
 
         for index, one in enumerate(prepared):
-            if one.subscriptions_read or one.message.exchange:
+            report = partial(delivered, index) if delivered else None
+            if one.subscriptions_read:
                 positions[index] = None
-                self._produce(transaction, one, partial(delivered, index))
-            else:
-                self._produce(transaction, one, None)
+            self._produce(transaction, one, partial(located, index) if one.subscriptions_read else report)
+            if one.message.exchange:
+                self._log_exchange(transaction, one, report)
         if positions:
             transaction.flush()
         for index, position in positions.items():
-            if position is None:
-                raise KafkaNotReadyError("Kafka did not report the offset of a publish")
             message, _, read, _ = prepared[index]
-            if read:
-                self._retain(
-                    transaction, message.topic.encode(), message.payload, [*message.headers, read], position
-                )
-            if message.exchange:
-                self._log_exchange(transaction, prepared[index], position)
+            if position is None or read is None:
+                raise KafkaNotReadyError("Kafka did not report the offset of a publish")
+            key, report = message.topic.encode(), partial(delivered, index) if delivered else None
+            self._retain(transaction, key, message.payload, [*message.headers, read], position, report)
 
     def retain(self, transaction: Transaction, record: Message) -> None:
         """Write the retained record of a publish that is already in `tbmq.msg.all`."""
@@ -152,7 +157,11 @@ class BatchPublisher:
             topic = self._topics.delayed
             key, partition, last = prepared.slot
             self._delaying.quota.reserve(key)
-        headers = [*with_packet_id(message), last] if last else with_packet_id(message)
+        headers = (
+            [*message.headers, packet_id_header(message.exchange)] if message.exchange else message.headers
+        )
+        if last:
+            headers = [*headers, last]
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
 
     def _retain(
@@ -162,18 +171,30 @@ class BatchPublisher:
         payload: bytes | None,
         headers: Headers,
         position: _Position,
+        delivered: OnDelivery | None = None,
     ) -> None:
         """An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]."""
         headers = [*retained_headers(headers), retained_record.id_header(*position)]
-        transaction.produce(self._topics.retained, payload or None, key, headers)
+        transaction.produce(self._topics.retained, payload or None, key, headers, on_delivery=delivered)
 
-    def _log_exchange(self, transaction: Transaction, prepared: Prepared, position: _Position) -> None:
-        message, (partition, offset) = prepared.message, position
-        source = partition if prepared.slot is None else delayed_record.SOURCES + partition
+    def _log_exchange(
+        self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None
+    ) -> None:
+        """Both events commit with the message, so nobody searches for it and its floor can be 0."""
+        message, key = prepared.message, prepared.message.client_id.encode()
+        if prepared.slot is None:
+            source = self._partitioner.partition(message.topic.encode())
+        else:
+            source = delayed_record.SOURCES + prepared.slot.partition
         for event in (
-            ExchangeBegun(message.connection_id, message.exchange, source, offset),
+            ExchangeBegun(message.connection_id, message.exchange, source, 0),
             ExchangeConfirmed(message.connection_id, message.exchange),
         ):
             transaction.produce(
-                self._topics.session_requests, session_event.encode(event), message.client_id.encode()
+                self._topics.session_requests, session_event.encode(event), key, on_delivery=delivered
             )
+
+
+def retained_headers(headers: Headers) -> Headers:
+    """The headers that a publish shares with its retained record."""
+    return [header for header in headers if header[0] not in (PACKET_ID, WILL, ROUTES)]

@@ -5,11 +5,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Collection, Mapping
 
+from contracts import delayed_record
 from contracts import headers as h
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import packet_id_header
 from contracts.session_event import InboundExchange
-from coordinator.publishing.exchanges import locate
 from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets, Partition
 from kafkaio.ranges import RangeReader
@@ -34,7 +34,7 @@ class ExchangeSearch:
         """The messages that exist, in one pass over each partition; raises `KafkaException`."""
         wanted: dict[Partition, dict[_Identity, list[Begun]]] = {}
         for client_id, exchange in begun:
-            topic, partition = locate(self._topics, exchange.source_partition)
+            topic, partition = _locate(self._topics, exchange.source_partition)
             if 0 <= partition < self._partitions[topic] and exchange.floor >= 0:
                 identity = client_id.encode(), packet_id_header(exchange.packet_id)[1]
                 wanted.setdefault((topic, partition), {}).setdefault(identity, []).append(
@@ -61,3 +61,10 @@ class ExchangeSearch:
         """Disconnect."""
         self._ranges.close()
         self._offsets.close()
+
+
+def _locate(topics: KafkaTopics, source: int) -> Partition:
+    """The Kafka topic and partition that an exchange's `source_partition` stands for."""
+    if source >= delayed_record.SOURCES:
+        return topics.delayed, source - delayed_record.SOURCES
+    return topics.publishes, source

@@ -1,7 +1,10 @@
 """Publishes the messages of the edge in this process.
 
 A message passes the barrier, gets its pending routes (I2) and is appended. One with RETAIN then also goes to
-`tbmq.msg.retained` before it is settled (I9). Every stage keeps a connection's order, and one producer appends (I3).
+`tbmq.msg.retained` before it is settled (I9).
+
+A will, or QoS 2 of a persistent session, goes to the `FencedWriter` instead, which has its own producer. To keep its
+connection's order (I3), it waits for that connection's appends, and later messages follow it until all are committed.
 """
 
 from __future__ import annotations
@@ -11,19 +14,18 @@ from collections.abc import Callable
 from functools import partial
 
 from contracts.delayed_record import DELAYED_PREFIX
-from contracts.headers import PACKET_ID, ROUTES, Headers
+from contracts.headers import Headers
 from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
-from contracts.publish_record import packet_id_header
 from contracts.record_sizes import record_bytes, room_for_routes
-from contracts.will_record import WILL
 from coordinator.context import CoordinatorContext
+from coordinator.publishing.batch_publisher import Prepared, retained_headers
 from coordinator.publishing.delaying import Delaying
-from coordinator.publishing.end_offsets import EndOffsets
-from coordinator.publishing.exchanges import Exchanges
+from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
+from coordinator.subscriptions.route_headers import Header
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.barrier import LogBarrier
 
@@ -42,23 +44,22 @@ class Publisher:
         routes: PendingRoutes,
         retained: RetainedWriter,
         delaying: Delaying,
-        ends: EndOffsets,
+        fenced: FencedWriter,
     ) -> None:
         self._topic, self._delayed_topic = context.topics.publishes, context.topics.delayed
         self._appender, self._partition = context.appender, context.partitioner.for_producer
         self._routes, self._retained, self._delaying = routes, retained, delaying
         self._barrier = make_barrier(self._release)
-        self._exchanges = Exchanges(context, delaying, ends, self._barrier.enter)
+        self.publish = self._barrier.enter
+        """See `Link.publish`. The edge has validated the topic."""
+        self._fenced = fenced
+        # By connection id: how many messages each producer has, and which ones wait for the appends.
+        self._appending: dict[str, int] = {}
+        self._committing: dict[str, int] = {}
+        self._held: dict[str, list[Prepared]] = {}
         self._postponed = PostponedPublishes(routes, self._barrier.enter)
         self._ready: deque[InboundMessage] = deque()
         self._is_full = False
-
-    def publish(self, message: InboundMessage) -> None:
-        """See `Link.publish`. The edge has validated the topic."""
-        if message.exchange or message.connection_id in self._exchanges.queues:
-            self._exchanges.add(message)
-        else:
-            self._barrier.enter(message)
 
     def stop(self) -> None:
         """Stop the barrier's thread. Blocks."""
@@ -71,18 +72,24 @@ class Publisher:
 
     def _append_ready(self) -> None:
         ready, postponed = self._ready, self._postponed
+        appending, committing, superseded = self._appending, self._committing, self._fenced.superseded
         self._is_full = False
         while ready:
             message = ready.popleft()
+            connection_id = message.connection_id
+            is_delayed = message.topic[0] == "$" and message.topic.startswith(DELAYED_PREFIX)
             try:
-                if message.connection_id in postponed.queues:
+                if connection_id in postponed.queues:
                     ready.extendleft(reversed(postponed.resume_or_add(message)))
-                elif message.is_withdrawn():
+                elif message.is_withdrawn() or connection_id in superseded:
                     message.settle(FENCED)
-                elif message.topic[0] == "$" and message.topic.startswith(DELAYED_PREFIX):
-                    self._delay(message)
+                elif is_delayed and not self._delaying.quota.has_room():
+                    message.settle(DELAYED_QUOTA_EXCEEDED)
+                elif message.exchange or message.is_will or connection_id in committing:
+                    self._commit(self._prepare(message, is_delayed=is_delayed))
                 else:
-                    self._append(message)
+                    (self._delay if is_delayed else self._append)(message)
+                    appending[connection_id] = appending.get(connection_id, 0) + 1
             except BufferError:
                 ready.appendleft(message)
                 self._is_full = True
@@ -93,14 +100,17 @@ class Publisher:
             except KafkaException as error:
                 message.settle(Result(error.args[0].str()))
 
-    def _append(self, message: InboundMessage) -> None:
-        key = message.topic.encode()
-        headers = with_packet_id(message) if message.exchange else message.headers
+    def _routes_header(self, message: InboundMessage) -> Header | None:
         try:
-            routes = self._routes.header(message.topic, message.qos)
+            return self._routes.header(message.topic, message.qos)
         except RoutesTooLargeError:  # only now is the record worth measuring
-            room = room_for_routes(record_bytes(key, message.payload, headers))
-            routes = self._routes.header(message.topic, message.qos, room)
+            room = room_for_routes(record_bytes(message.topic.encode(), message.payload, message.headers))
+            return self._routes.header(message.topic, message.qos, room)
+
+    # without a transaction
+
+    def _append(self, message: InboundMessage) -> None:
+        key, headers, routes = message.topic.encode(), message.headers, self._routes_header(message)
         retained = None
         if message.retain:  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
             retained = [*retained_headers(headers), self._retained.read_header()]
@@ -118,9 +128,7 @@ class Publisher:
     ) -> None:
         offset = record.offset()  # None for a retry that Kafka recognized as a duplicate
         result = Result() if offset is None else _new_tuple(Result, (None, record.partition(), offset))
-        if retained is None and error is None and not message.exchange:
-            message.settle(result)
-        elif retained is None or error is not None:
+        if retained is None or error is not None:
             self._settle(message, result, error)
         else:
             done = partial(self._settle, message, result)
@@ -130,9 +138,6 @@ class Publisher:
 
     def _delay(self, message: InboundMessage) -> None:
         quota = self._delaying.quota
-        if not quota.has_room():
-            message.settle(DELAYED_QUOTA_EXCEEDED)
-            return
         key, partition, due = self._delaying.slot(message.topic)
 
         def appended(error: KafkaError | None, _record: Message) -> None:
@@ -141,23 +146,44 @@ class Publisher:
             self._settle(message, Result(), error)
 
         self._appender.append(
-            self._delayed_topic, message.payload, key, [*with_packet_id(message), due], appended, partition
+            self._delayed_topic, message.payload, key, [*message.headers, due], appended, partition
         )
         quota.reserve(key)
 
     def _settle(self, message: InboundMessage, result: Result, error: KafkaError | None) -> None:
-        if error is not None:
-            result = Result(error.str())
-        elif message.exchange:
-            self._exchanges.confirm(message)
+        connection_id = message.connection_id
+        if left := self._appending.pop(connection_id) - 1:
+            self._appending[connection_id] = left
+        elif connection_id in self._held:
+            self._write_held(connection_id)
+        message.settle(result if error is None else Result(error.str()))
+
+    # in a transaction
+
+    def _prepare(self, message: InboundMessage, *, is_delayed: bool) -> Prepared:
+        if is_delayed:
+            slot = self._delaying.slot(message.topic)
+            self._delaying.quota.reserve(slot.key)
+            return Prepared(message, slot=slot)
+        return Prepared(
+            message, self._routes_header(message), self._retained.read_header() if message.retain else None
+        )
+
+    def _commit(self, prepared: Prepared) -> None:
+        connection_id = prepared.message.connection_id
+        self._committing[connection_id] = self._committing.get(connection_id, 0) + 1
+        self._held.setdefault(connection_id, []).append(prepared)
+        if connection_id not in self._appending:
+            self._write_held(connection_id)
+
+    def _write_held(self, connection_id: str) -> None:
+        for prepared in self._held.pop(connection_id):
+            self._fenced.write(connection_id, prepared, partial(self._committed, prepared))
+
+    def _committed(self, prepared: Prepared, result: Result) -> None:
+        message = prepared.message
+        if left := self._committing.pop(message.connection_id) - 1:
+            self._committing[message.connection_id] = left
+        if prepared.slot is not None and result.error is not None:
+            self._delaying.quota.cancel(prepared.slot.key)
         message.settle(result)
-
-
-def with_packet_id(message: InboundMessage) -> Headers:
-    """A message's headers, and the one by which QoS 2 recovery finds it if it begins an exchange."""
-    return [*message.headers, packet_id_header(message.exchange)] if message.exchange else message.headers
-
-
-def retained_headers(headers: Headers) -> Headers:
-    """The headers that a publish shares with its retained record."""
-    return [header for header in headers if header[0] not in (PACKET_ID, WILL, ROUTES)]

@@ -1,5 +1,6 @@
 """Determines the outcome of a resumed session's unconfirmed QoS 2 exchanges (I5).
 
+Only earlier releases leave those: they log an exchange and append its message without a transaction.
 If the message is in Kafka, the client's retransmission gets PUBREC only. Otherwise it is a new message. All publishers
 of a killed gateway return at once, so those that wait share one search.
 """

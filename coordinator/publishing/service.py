@@ -17,6 +17,8 @@ from coordinator.publishing.delaying import Delaying
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.end_offsets import EndOffsets
 from coordinator.publishing.exchange_search import ExchangeSearch
+from coordinator.publishing.fenced_writer import FencedWriter
+from coordinator.publishing.node_transactions import NodeTransactions
 from coordinator.publishing.probing import Probing
 from coordinator.publishing.publisher import Publisher
 from coordinator.publishing.qos2_recovery import Qos2Recovery
@@ -47,6 +49,10 @@ class PublishingService:
             TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
         )
         self._ends = EndOffsets(kafka)
+        self.fenced = FencedWriter(
+            lambda is_stopping: NodeTransactions(context, self.batch_publisher(is_stopping), is_stopping)
+        )
+        """For the edge in this process."""
         self._publisher = Publisher(
             context,
             partial(
@@ -55,7 +61,7 @@ class PublishingService:
             subscriptions.pending,
             retained.writer,
             self._delaying,
-            self._ends,
+            self.fenced,
         )
         self.publish = self._publisher.publish
         """`Link.publish` for the edge in this process."""
@@ -95,7 +101,9 @@ class PublishingService:
             tail = LogTail(context.kafka, topics.delayed, starts, self.quota.take)
             self._readers.append(tail)
             tail.start()
-        if not context.has_edge:
+        if context.has_edge:
+            self.fenced.start()
+        else:
             reader = LogReader(
                 context.kafka, "probe-answers", self._read_answers, loop=asyncio.get_running_loop()
             )
@@ -107,6 +115,7 @@ class PublishingService:
         self.probing.stop()
         await asyncio.gather(
             self._ends.stop(),
+            self.fenced.stop(),
             asyncio.to_thread(self._publisher.stop),
             *(recovery.stop() for recovery in self._recoveries.values()),
             *(asyncio.to_thread(reader.stop) for reader in self._readers),

@@ -86,7 +86,7 @@ class Unsubscribe:
 class Subscribe:
     """A record in `tbmq.client.subscriptions` of a session without a connection.
 
-    Either an administrator made it, or a member of a share group is offline, its gateway lost.
+    An administrator made it, a late tombstone deleted it, or a share group member's gateway is lost.
     """
 
     client_id: str

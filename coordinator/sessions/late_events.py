@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from contracts.session_event import ConnectRequested
-from contracts.session_record import SessionRecord
+from contracts.session_event import APPLICATION, ConnectRequested, Subscription
+from contracts.session_record import CONNECTED, SessionRecord
+from contracts.shared_record import is_group
+from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
+from contracts.topics import is_exclusive
+from coordinator.sessions.effects import Effect, Subscribe
 
 LATE_MS = 2_000
 """A younger CONNECT is ordered by the log alone, so clock skew below this rejects no client."""
@@ -17,3 +21,14 @@ def is_superseded(connect: ConnectRequested, session: SessionRecord, now_ms: int
     if session.pending is not None:
         others.append((session.pending.node, session.pending.received_at_ms))
     return any(node != connect.node and at_ms > connect.received_at_ms for node, at_ms in others)
+
+
+def restored(client_id: str, session: SessionRecord, subscription: Subscription) -> list[Effect]:
+    """Write a subscription again that a late tombstone has deleted. For a connected client, its node does that."""
+    kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
+    needs_node = is_exclusive(subscription.filter) or (
+        kind == APPLICATION_KIND and is_group(subscription.filter)
+    )
+    if session.state == CONNECTED or needs_node:
+        return []
+    return [Subscribe(client_id, session.node, subscription, kind)]

@@ -14,18 +14,20 @@ from contracts.consumer_groups import sessions_group
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
+from coordinator.sessions.effects import Effect
 from coordinator.sessions.fences import Fences
 from coordinator.sessions.liveness import Liveness
+from coordinator.sessions.losses import Loss, NodeFences
 from coordinator.sessions.ownership import Ownership, Process
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
 from coordinator.sessions.session_count import SessionCountReader
 from coordinator.sessions.transactions import Decided, Transactions
+from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import KafkaException
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
-from kafkaio.offsets import Offsets
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -41,7 +43,12 @@ class Owner(Role[OwnedPartition]):
     """Communicates with the edge in its own process as with all others: through Kafka."""
 
     def __init__(
-        self, context: CoordinatorContext, liveness: Liveness, transactions: Transactions, fences: Fences
+        self,
+        context: CoordinatorContext,
+        liveness: Liveness,
+        transactions: Transactions,
+        fences: Fences,
+        tombstones: RecentTombstones,
     ) -> None:
         """Prepare to join the group. `stop` closes `transactions` and `fences`.
 
@@ -55,7 +62,8 @@ class Owner(Role[OwnedPartition]):
             found = ", ".join(f"{topic} has {count}" for topic, count in counts.items())
             raise KafkaNotReadyError(f"{found} partitions: give all the same number")
         group, requests = sessions_group(topics.prefix), topics.session_requests
-        self._kafka, self._topics = kafka, topics
+        self._topics, self._tombstones = topics, tombstones
+        self._node_fences = NodeFences(kafka, topics)
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
         self._quotas: Quotas | None = None
@@ -83,6 +91,7 @@ class Owner(Role[OwnedPartition]):
         self.worker.stop()
         self._transactions.close()
         self._fences.close()
+        self._node_fences.close()
         if self._counts is not None:
             self._counts.close()
 
@@ -114,11 +123,16 @@ class Owner(Role[OwnedPartition]):
         for number, owned in batch.states.items():
             if number in batch.ends:
                 owned.reached(batch.ends[number])
+            effects: list[Effect] = []
             if number in batch.records or owned.is_due(now_ms):
                 batch.changed.add(number)
                 others = self._sessions_besides(owned, partitions)
-                if effects := owned.decide(batch.records.get(number, ()), now_ms, others):
-                    decided.append((owned, effects))  # events without effects may be read again
+                effects = owned.decide(batch.records.get(number, ()), now_ms, others)
+            if effects := effects + owned.repairs(
+                self._tombstones
+            ):  # events without effects may be read again
+                batch.changed.add(number)
+                decided.append((owned, effects))
         if decided:
             self._transactions.commit(batch, decided, decided_at)
         self._watch(partitions)
@@ -127,29 +141,20 @@ class Owner(Role[OwnedPartition]):
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
         self._liveness.watch(frozenset(one for owned in partitions for one in owned.ownership.processes))
+        self._node_fences.update(loss for owned in partitions for loss in owned.losses.values())
         contested = dict(item for owned in partitions for item in owned.ownership.contested.items())
         self._fences.update(contested, time.monotonic())
         if contested:
             self._liveness.look_soon()
 
     def _lose(self, process: Process, partitions: Collection[OwnedPartition]) -> None:
-        """Record a loss. It takes effect after all the events that the lost gateway has written."""
-        affected = {
-            owned.number: owned
-            for owned in partitions
-            if process in owned.ownership.processes and process not in owned.losses
-        }
-        if not affected:
-            return
-        try:
-            with Offsets(self._kafka, committed=False, timeout=3.0) as offsets:
-                ends = offsets.ends(self._topics.session_requests, affected)
-        except KafkaException as error:
-            log.warning("Cannot release the sessions of gateway %s yet: %s", process[0], error)
-            return
-        for number, owned in affected.items():
-            owned.losses[process] = ends[number]
-        log.warning("Gateway %s (%s) is lost; releasing its sessions", *process)
+        affected = [
+            one for one in partitions if process in one.ownership.processes and process not in one.losses
+        ]
+        for owned in affected:
+            owned.losses[process] = Loss(process, owned.number, owned.ownership)
+        if affected:
+            log.warning("Gateway %s (%s) is lost; releasing its sessions", *process)
 
     def _sessions_besides(self, owned: OwnedPartition, partitions: Collection[OwnedPartition]) -> Census:
         if self._quotas is None:

@@ -16,7 +16,7 @@ It does no I/O and reads no clock, so a new owner continues exactly from the las
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -76,7 +76,7 @@ from coordinator.sessions.effects import (
     Subscribe,
     Unsubscribe,
 )
-from coordinator.sessions.late_events import is_superseded
+from coordinator.sessions.late_events import is_superseded, restored
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.removals import Removals
 from coordinator.sessions.wills import StoredWills
@@ -249,6 +249,10 @@ class Ownership:
             for filter in event.filters:
                 if held.pop(filter, None) is not None:
                     yield Store(subscription_key(client_id, filter), None)
+                    if (
+                        self._sessions[client_id].state == OFFLINE
+                    ):  # `repair` may have undone the node's tombstone
+                        yield Unsubscribe(client_id, filter)
 
     def _exchange_begun(self, client_id: str, event: ExchangeBegun, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
@@ -295,6 +299,12 @@ class Ownership:
         elif event.action == DISCONNECT:
             yield reply(event, NOT_CONNECTED)
 
+    def repair(self, client_id: str, filter: str) -> list[Effect]:
+        """Undo a tombstone in the subscription log if an offline session still has that subscription."""
+        held = self._subscriptions.get(client_id, {}).get(filter)
+        session = self._sessions.get(client_id)
+        return restored(client_id, session, held) if held and session else []
+
     # timers and lost nodes
 
     @property
@@ -336,24 +346,33 @@ class Ownership:
         """By client id, the sessions that a pending connection waits for."""
         return {client_id: self._sessions[client_id] for client_id in self._waiting}
 
-    def lose(self, process: Process, now_ms: int, most: int = 1_000) -> list[Effect]:
+    def connections(self, process: Process) -> dict[str, str]:
+        """By connection id, the clients for which an incarnation holds or awaits a session."""
+        held = {self._sessions[client_id].connection: client_id for client_id in self._held.get(process, ())}
+        waiting = self._pending_of(self._waiting)
+        return held | {
+            one.connection: client_id for client_id, one in waiting if (one.node, one.boot) == process
+        }
+
+    def lose(
+        self, process: Process, now_ms: int, most: int = 1_000, only: Container[str] | None = None
+    ) -> list[Effect]:
         """Drop a lost node's pending connections, and release up to `most` of its sessions.
 
-        Call it only after all of the node's events, and repeat it while the node is in `processes`.
+        This is the last step of a `Loss`, which names the connections that it has fenced in `only`.
         """
+        lost = self.connections(process) if only is None else only
         effects: list[Effect] = []
         for client_id, pending in list(self._pending_of(self._waiting)):
-            if (pending.node, pending.boot) == process:
+            if pending.connection in lost:
                 effects.append(self._store(client_id, replace(self._sessions[client_id], pending=None)))
                 effects += self._wills.drop(client_id, pending.connection)
         room = MOST_WILL_BYTES
-        for client_id in heapq.nsmallest(most, self._held.get(process, ())):
+        held = (one for one in self._held.get(process, ()) if self._sessions[one].connection in lost)
+        for client_id in heapq.nsmallest(most, held):
             if room <= 0 or len(effects) >= MOST_EFFECTS:
                 break
             session = self._sessions[client_id]
-            # If the node is still running, it must close the connection (I7).
-            wanted = DisconnectWanted(client_id, session.connection, is_lost=True)
-            effects.append(Disconnect(session.node, wanted))
             released = list(
                 self._release(client_id, session.expiry, _ended_at(session, now_ms), now_ms, _sent(session))
             )

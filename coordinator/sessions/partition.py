@@ -14,8 +14,11 @@ from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
+from contracts.subscription_record import SEPARATOR
 from coordinator.sessions.effects import Effect, without_superseded
+from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership, Process, refusal
+from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
 from kafkaio.groups.role import Takeover
 from kafkaio.records import record_headers
@@ -34,8 +37,8 @@ class OwnedPartition:
         self.ownership = ownership
         self.next_offset = takeover.resume_offset(takeover.committed.offset, may_replay=False)
         """The first event that has not been applied."""
-        self.losses: dict[Process, int] = {}
-        """Lost nodes, each with the offset before which it may have written events."""
+        self.losses: dict[Process, Loss] = {}
+        self._tombstones_seen = 0
         self._end_seen = 0
         for message in takeover.latest(topics.sessions):
             self._restore(message)
@@ -51,6 +54,15 @@ class OwnedPartition:
         """The current batch extends to this offset, past any transaction markers and aborted records."""
         self._end_seen = end
 
+    def repairs(self, tombstones: RecentTombstones) -> list[Effect]:
+        """Undo the new tombstones that deleted an offline session's subscription. Call it after `decide`."""
+        keys, self._tombstones_seen = tombstones.since(self._tombstones_seen)
+        effects: list[Effect] = []
+        for key in set(keys):
+            client_id, _, filter = key.decode(errors="replace").partition(SEPARATOR)
+            effects += self.ownership.repair(client_id, filter)
+        return effects
+
     def decide(self, records: Sequence[Message], now_ms: int, others: Census) -> list[Effect]:
         """Apply events, losses that are due, and time. Reload the partition unless the effects are committed."""
         effects: list[Effect] = []
@@ -65,11 +77,10 @@ class OwnedPartition:
                 effects.append(refusal(client_id, event, _SERVER_UNAVAILABLE))
             else:
                 effects += self.ownership.apply(client_id, event, now_ms, others)
-        for process, end in list(self.losses.items()):
-            if max(self.next_offset, self._end_seen) >= end:
-                effects += self.ownership.lose(process, now_ms)
-                if process not in self.ownership.processes:  # otherwise the next batch continues
-                    del self.losses[process]
+        for process, loss in list(self.losses.items()):
+            effects += loss.advance(max(self.next_offset, self._end_seen), now_ms)
+            if loss.is_complete:
+                del self.losses[process]
         return without_superseded(effects + self.ownership.expire(now_ms))
 
     def _decode(self, records: Sequence[Message]) -> Iterator[tuple[str, SessionEvent]]:

@@ -45,7 +45,8 @@ class SessionsService:
         self._publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(kafka, topics, context.partitioner, self._publisher)
         transactions = Transactions(context, wills, self._releases)
-        self.owner = Owner(context, self.liveness, transactions, Fences(kafka, topics, self._leases))
+        fences = Fences(kafka, topics, self._leases)
+        self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones)
         self.dispatcher = Dispatcher(
             context, subscriptions, forwarding.open_backlogs(), self.liveness.responsive
         )

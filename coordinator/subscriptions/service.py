@@ -16,6 +16,7 @@ from coordinator.subscriptions.locations import Location
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.route_headers import RouteHeaders
 from coordinator.subscriptions.state import SubscriptionState, compact_subscriptions
+from coordinator.subscriptions.tombstones import RecentTombstones
 from coordinator.subscriptions.view import SubscriptionView
 from kafkaio import Message
 from kafkaio.barrier import LogBarrier
@@ -31,6 +32,7 @@ class SubscriptionService:
         self._state = SubscriptionState(context.counters)
         self.partitions = context.partitions[self._topic]
         self.pending, self.groups = self._state.pending, self._state.groups
+        self.tombstones = RecentTombstones()
         starts = dict.fromkeys(range(self.partitions), 0)
         self.tail = LogTail(self._kafka, self._topic, starts, self._take, compact_subscriptions)
         self._barrier = LogBarrier(self._kafka, self._topic, self.partitions, self.tail, _call_each)
@@ -70,6 +72,8 @@ class SubscriptionService:
         lost = defaultdict(list)
         for record in records:
             key = record.key() or b""
+            if record.value() is None:
+                self.tombstones.add(key)
             if (node := self._state.apply(*position_of(record), key, record.value())) is not None:
                 lost[node].append(key)
         for node, keys in lost.items():

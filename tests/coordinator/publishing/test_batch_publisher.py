@@ -44,6 +44,7 @@ def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
         of=lambda wanted: [RoutesTooLargeError(0) if one[0] == "fleet" else ROUTES for one in wanted],
         subscriptions_read=READ,
+        close=lambda: None,
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
     return BatchPublisher(context, routes, Delaying(PARTITIONER, DelayedQuota(delayed_max)))
@@ -132,7 +133,7 @@ def test_recovery_finds_exactly_the_logged_exchanges(cluster, producer):
     assert events[1::2] == [ExchangeConfirmed("connection", 1), ExchangeConfirmed("connection", 2)]
     source = PARTITIONER.partition(b"t")
     assert [(one.source_partition, one.floor) for one in events[::2]] == [
-        (source, 1),
+        (source, 0),
         (delayed_record.SOURCES + source, 0),
     ]
     logged = [

@@ -378,7 +378,7 @@ def test_a_lost_gateway_frees_whom_it_held_and_forgets_who_waited_there() -> Non
     assert ownership.processes == {("gw1", "gw1-boot"), ("gw2", "gw2-boot")}
     effects = ownership.lose(("gw1", "gw1-boot"), 5_000)
     # By client id: one, three; `d`, which waited for the client two, is forgotten.
-    assert said(effects) == ["disconnect a@gw1", "grant b@gw2 present", "disconnect e@gw1"]
+    assert said(effects) == ["grant b@gw2 present"]
     assert ownership.processes == {("gw2", "gw2-boot")}
     assert said(ownership.apply("two", ended("c", "gw2"), 0)) == []
     assert not ownership.is_waiting
@@ -522,15 +522,15 @@ GW1 = ("gw1", "gw1-boot")
 
 def test_a_lost_gateways_wills_are_published_once() -> None:
     ownership, _ = run(willing("a"))
-    assert said(ownership.lose(GW1, 5_000)) == ["disconnect a@gw1", "will of a"]
+    assert said(ownership.lose(GW1, 5_000)) == ["will of a"]
     assert said(ownership.apply(ID, left("a"), 6_000)) == []  # it only stood still
     assert said(ownership.expire(1_000_000)) == []
 
 
 def test_a_lost_gateways_will_comes_before_who_waited() -> None:
     ownership, _ = run(willing("a", expiry=60), willing("b", "gw2"))
-    assert said(ownership.lose(GW1, 5_000)) == ["disconnect a@gw1", "will of a", "grant b@gw2 present"]
-    assert said(ownership.lose(("gw2", "gw2-boot"), 6_000)) == ["disconnect b@gw2", "will of b", "clear"]
+    assert said(ownership.lose(GW1, 5_000)) == ["will of a", "grant b@gw2 present"]
+    assert said(ownership.lose(("gw2", "gw2-boot"), 6_000)) == ["will of b", "clear"]
 
 
 @pytest.mark.parametrize(
@@ -549,7 +549,7 @@ def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
 ) -> None:
     """M23, when the gateway is lost at 5 s."""
     ownership, _ = run(willing("a", expiry=expiry, delay=delay))
-    happened = {5_000: said(ownership.lose(GW1, 5_000))[1:]}
+    happened = {5_000: said(ownership.lose(GW1, 5_000))}
     for now_ms in range(6_000, 90_000, 500):
         happened[now_ms] = said(ownership.expire(now_ms))
         if now_ms == back_at_ms:
@@ -563,10 +563,10 @@ def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
 def test_a_delay_that_began_at_the_gateway_goes_on() -> None:
     begun = [willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10)]
     ownership, _ = run(*begun)
-    assert said(ownership.lose(GW1, 9_000)) == ["disconnect a@gw1"]
+    assert said(ownership.lose(GW1, 9_000)) == []
     assert ownership.next_deadline_ms == 11_000
     ownership, _ = run(*begun)
-    assert said(ownership.lose(GW1, 12_000)) == ["disconnect a@gw1", "will of a"]
+    assert said(ownership.lose(GW1, 12_000)) == ["will of a"]
 
 
 @pytest.mark.parametrize(("back_at_ms", "expected"), [(7_000, []), (13_000, ["will of a"])])
@@ -579,7 +579,7 @@ def test_it_counts_when_a_client_came_back_not_when_it_is_let_in(
     ownership, _ = run(
         willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10), back, now_ms=back_at_ms
     )
-    assert said(ownership.lose(GW1, 14_000))[1:] == words
+    assert said(ownership.lose(GW1, 14_000)) == words
     # … or the owner was not there.
     ownership, _ = run(willing("a", expiry=60, delay=6))
     ownership.lose(GW1, 5_000)
@@ -640,7 +640,7 @@ def test_stored_wills_are_the_state() -> None:
 def test_a_tombstone_ends_a_will() -> None:
     ownership, _ = run(willing("a"))
     ownership.restore(*decode_key(b"id\0\0will:a"), None)
-    assert said(ownership.lose(GW1, 0)) == ["disconnect a@gw1"]
+    assert said(ownership.lose(GW1, 0)) == []
 
 
 @pytest.mark.parametrize("is_lost", [False, True], ids=["expired", "lost"])

@@ -6,10 +6,22 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Refused, encode
-from coordinator.sessions.effects import Answer
+from contracts.session_event import (
+    DEVICE,
+    ConnectionEnded,
+    ConnectRequested,
+    DisconnectWanted,
+    Refused,
+    Subscribed,
+    Subscription,
+    Unsubscribed,
+    encode,
+)
+from coordinator.sessions.effects import Answer, Disconnect, Subscribe, Unsubscribe
+from coordinator.sessions.losses import Loss
 from coordinator.sessions.ownership import Ownership
 from coordinator.sessions.partition import OwnedPartition
+from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
 
 HOLDER = ("gw1", "boot")
@@ -29,11 +41,38 @@ def owned():
 
 
 def test_a_loss_completes_when_only_markers_and_aborted_records_remain(owned):
-    owned.losses[HOLDER] = 5
+    loss = owned.losses[HOLDER] = Loss(HOLDER, 0, owned.ownership)
+    decide(owned)
+    loss.end = 5
     for end, holders in ((2, {HOLDER}), (5, set())):
         owned.reached(end)
         decide(owned)
         assert owned.ownership.processes == holders
+
+
+def test_a_loss_notifies_then_fences_then_releases_only_notified_connections(owned):
+    loss = owned.losses[HOLDER] = Loss(HOLDER, 0, owned.ownership)
+    assert not loss.needs_fence
+    assert decide(owned) == [Disconnect("gw1", DisconnectWanted("id", "c1", is_lost=True))]
+    assert loss.needs_fence
+    assert decide(owned) == []
+    owned.ownership.apply("other", ConnectRequested(*HOLDER, "c2", False, 60, 5, DEVICE, 0), 0)
+    loss.end = 0
+    decide(owned)
+    assert (owned.ownership.connections(HOLDER), owned.losses) == ({"c2": "other"}, {})
+
+
+def test_a_late_tombstone_is_undone_for_an_offline_session(owned):
+    tombstones, held = RecentTombstones(), Subscription("t", 1)
+    decide(owned, Subscribed("gw1", "c1", (held,)))
+    tombstones.add(b"id\0t")
+    assert owned.repairs(tombstones) == []  # the client may be unsubscribing
+    decide(owned, ConnectionEnded(*HOLDER, "c1", 60, 0))
+    for key in (b"id\0t", b"id\0other", b"other\0t", b"\xff"):
+        tombstones.add(key)
+    assert owned.repairs(tombstones) == [Subscribe("id", "gw1", held)]
+    assert owned.repairs(tombstones) == []
+    assert Unsubscribe("id", "t") in decide(owned, Unsubscribed("gw1", "c1", ("t",)))
 
 
 def test_a_withdrawn_connect_takes_nothing_over(owned):

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
-from contracts import session_event
 from contracts.headers import Headers
 from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
@@ -136,7 +135,7 @@ class Setting:
         self.routes, self.quota = PendingRoutes(), DelayedQuota(2)
         self.waiting = []  # at the barrier
         self.events, self.logged = [], []  # session events, and their callbacks
-        self.end = 0  # of every partition
+        self.fenced = []  # prepared messages for a transaction, and their callbacks
         self.watchdog = SimpleNamespace(check=lambda: None)
         self.link = FakeLink(is_remote=is_remote)
         if not is_remote:
@@ -165,7 +164,6 @@ class Setting:
             topics=SimpleNamespace(publishes="publishes", delayed="delayed"),
             appender=self.kafka,
             partitioner=TopicPartitioner(DEFAULT_RULES, 3),
-            logs=SimpleNamespace(append=self._append),
         )
         return Publisher(
             context,
@@ -173,15 +171,12 @@ class Setting:
             self.routes,
             RetainedWriter("retained", self.kafka, lambda: {0: 5, 1: 6}),
             Delaying(context.partitioner, self.quota),
-            SimpleNamespace(get=lambda partitions, answered: answered(dict.fromkeys(partitions, self.end))),
+            SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),
         )
 
     def _barrier(self, release):
         self._release = release
         return SimpleNamespace(enter=self.waiting.append)
-
-    def _append(self, _log, key, value, _headers, done):
-        self._send(key.decode(), session_event.decode_event(value), done)
 
     def _send(self, _client_id, event, done):
         self.events.append(event)

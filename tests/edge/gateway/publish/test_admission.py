@@ -93,13 +93,14 @@ def test_nor_for_their_wills(topic: str, reason: ReasonCode | None) -> None:
     assert will_refusal(Publish(topic, b"gone", qos=1)) is reason
 
 
-async def test_qos_2_of_a_kept_session_is_noted_first() -> None:
+async def test_qos_2_of_a_kept_session_is_written_in_a_transaction() -> None:
     setting = Setting()
     setting.connection.is_kept = True
     setting.publish(1, 2, topic="$SYS/x")
     setting.publish(2, 2)
-    assert [packet.packet_id for packet in setting.events] == [2]
-    assert not setting.waiting
+    setting.release()
+    assert [one.message.exchange for one, _ in setting.fenced] == [2]
+    assert not setting.kafka.appended
 
 
 async def test_a_delayed_publish_waits_elsewhere_under_its_topic() -> None:
@@ -148,18 +149,15 @@ async def test_more_than_may_wait_are_refused() -> None:
     assert setting.quota.waiting == 1  # what Kafka can't take does not wait
 
 
-async def test_qos_2_of_a_kept_session_is_delayed_when_it_was_noted() -> None:
+async def test_qos_2_of_a_kept_session_is_delayed_in_a_transaction() -> None:
     setting = Setting()
     setting.connection.is_kept = True
-    setting.end = 9
     setting.publish(1, 2, topic="$delayed/5/a")
-    setting.logged[0](Result())
     setting.release()
-    setting.kafka.acknowledge(0)
-    assert setting.kafka.places[0][0] == "delayed"
-    source = delayed_record.SOURCES + partition_of(b"a", 3)
-    assert (setting.events[0].source_partition, setting.events[0].floor) == (source, 9)
-    assert ("packet-id", b"1") in setting.kafka.appended[0][1]
+    [(prepared, done)] = setting.fenced
+    assert (prepared.slot.partition, setting.quota.waiting) == (partition_of(b"a", 3), 1)
+    done(Result("too large"))
+    assert (setting.counters.refused_publishes, setting.quota.waiting) == (1, 0)
 
 
 @pytest.mark.parametrize("qos", [1, 2])
@@ -179,7 +177,7 @@ async def test_what_is_above_the_rate_is_refused_and_the_connection_stays(qos: i
             setting.kafka.acknowledge(position)
         assert setting.connection.confirmed == [(1, 0), (2, 0), (3, 0x97), (4, 0x97)]
     else:
-        assert [packet.packet_id for packet in setting.events] == [1, 2]
+        assert [packet.packet_id for packet in setting.waiting] == [1, 2]
         assert setting.connection.confirmed == []  # PUBRECs keep the order of the publishes
 
 
@@ -205,17 +203,21 @@ async def test_what_rules_deny_counts_as_well() -> None:
     assert setting.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED), (2, ReasonCode.QUOTA_EXCEEDED)]
 
 
-async def test_later_publishes_do_not_overtake_a_persistent_qos_2_publish():
+async def test_a_connection_uses_one_producer_at_a_time():
     setting = Setting()
     setting.connection.is_kept = True
-    for packet_id, qos in ((1, 2), (2, 1), (3, 2), (0, 0)):
+    for packet_id, qos in ((1, 1), (2, 1), (3, 2), (4, 1), (0, 0)):
         setting.publish(packet_id, qos)
-    assert not setting.waiting
-    setting.logged[0](Result())
-    assert [held.packet_id for held in setting.waiting] == [1, 2]
-    setting.logged[1](Result("too large"))
-    assert [held.packet_id for held in setting.waiting] == [1, 2, 0]
-    assert setting.counters.refused_publishes == 1
+    setting.release()
+    setting.kafka.acknowledge(1)
+    assert (len(setting.kafka.appended), setting.fenced) == (2, [])
+    setting.kafka.acknowledge(0)
+    assert [one.message.packet_id for one, _ in setting.fenced] == [3, 4, 0]
+    for _, done in setting.fenced:
+        done(Result())
+    setting.publish(5)
+    setting.release()
+    assert (len(setting.kafka.appended), len(setting.connection.confirmed)) == (3, 4)
 
 
 async def test_a_bridge_publishes_only_its_own_state_and_stays_connected_if_it_may_not():

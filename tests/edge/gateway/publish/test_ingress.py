@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 from contracts.link.port import FENCED, Result
-from contracts.session_event import ExchangeConfirmed, ExchangeReleased
+from contracts.session_event import ExchangeReleased
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.budgets import Budgets
 from edge.mqtt.packets import Publish
@@ -68,12 +68,10 @@ async def test_a_will_names_its_connection(setting: Setting, qos: int) -> None:
     setting.ingress.submit(cast(Connection, setting.connection), setting.connection.will)
     setting.routes.add(0, 0, "t", "gw1")
     setting.release()
-    names = [[name for name, _ in headers] for _, headers, _ in setting.kafka.appended]
-    assert names == [
-        ["client-id", "qos", "retain", "routes"],
-        ["client-id", "qos", "retain", "will", "routes"],
-    ]
-    assert ("will", b"handle") in setting.kafka.appended[1][1]
+    setting.kafka.acknowledge(0)
+    [(_, headers, _)], [(will, _)] = setting.kafka.appended, setting.fenced
+    assert [name for name, _ in headers] == ["client-id", "qos", "retain", "routes"]
+    assert (will.message.headers[-1], will.routes) == (("will", b"handle"), headers[-1])
 
 
 @pytest.mark.parametrize("qos", [0, 1])
@@ -182,28 +180,23 @@ async def test_while_kafka_stalls_qos_0_gives_way(monkeypatch: pytest.MonkeyPatc
 
 async def test_what_is_to_be_retained_is_confirmed_when_both_logs_have_it(setting: Setting) -> None:  # I9
     setting.routes.add(0, 7, "t", "gw2")
-    setting.connection.is_kept = True
     setting.publish(1, qos=2, payload=b"x", retain=True)
     setting.publish(2)
-    setting.logged[0](Result())
     setting.release()
     setting.kafka.acknowledge(1)
     setting.kafka.acknowledge(0, place=(3, 42))
     assert not setting.connection.confirmed
-    assert setting.events[1:] == []
-    assert ("packet-id", b"1") in setting.kafka.appended[0][1]
     [_, _, (value, headers, _)] = setting.kafka.appended
     assert value == b"x"
     assert headers == [
         ("client-id", b"c"),
         ("qos", b"2"),
         ("retain", b"1"),
-        ("subscriptions-read", b"5,6"),  # neither the packet id nor the routes
+        ("subscriptions-read", b"5,6"),  # without the routes
         ("id", b"3:42"),
     ]
     setting.kafka.acknowledge(2)
     assert setting.connection.confirmed == [(1, 0), (2, 0)]
-    assert setting.events[1:] == [ExchangeConfirmed("handle", 1)]
     assert setting.ingress.held_bytes == 0
 
 
@@ -276,14 +269,6 @@ async def test_a_stalled_link_loses_nothing_within_the_budget(monkeypatch):
     for message in setting.link.published:
         message.settle(Result())
     assert setting.connection.confirmed == [(number, 0) for number in range(1, 51)]
-
-
-async def test_an_exchange_floor_is_above_messages_that_other_nodes_appended(setting):
-    setting.connection.is_kept = True
-    for packet_id, end in ((1, 10), (2, 500)):
-        setting.end = end
-        setting.publish(packet_id, qos=2)
-    assert [event.floor for event in setting.events] == [10, 500]
 
 
 @pytest.mark.parametrize(("result", "released"), [(Result(), [7]), (FENCED, [])])

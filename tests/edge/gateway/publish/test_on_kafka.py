@@ -58,16 +58,15 @@ async def test_publishes_during_a_stall_arrive_in_order(cluster, relay, start):
     peer.client.drop()
 
 
-async def test_a_reused_packet_id_gets_a_floor_above_its_use_on_another_node(cluster, start):
+async def test_recovery_ignores_earlier_uses_of_a_packet_id(cluster, start):
     _, combined = await start("gw1")
     edge, remote = await start("edge1", role="edge")
     for address in (remote, combined):
         peer = await Peer.connect(address, V3_1_1, client_id="c", clean_start=False)
         await peer.publish("t", "x", 2)
         peer.client.drop()
-    (first, second), (earlier, later) = begun_exchanges(cluster), published(cluster)
+    (first, second), (_, later) = begun_exchanges(cluster), published(cluster)
     assert first.packet_id == second.packet_id
-    assert first.floor <= earlier.offset() < second.floor <= later.offset()
-    for floor, count in ((second.floor, 1), (later.offset() + 1, 0)):
+    for floor, count in ((later.offset(), 1), (later.offset() + 1, 0)):
         exchange = InboundExchange(second.packet_id, "begun", second.source_partition, floor)
         assert len((await ask(edge, RecoverExchanges("c", (exchange,)))).exchanges) == count

@@ -1,0 +1,130 @@
+"""Batches the writes that must not take effect after their connection's session has moved."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import NamedTuple
+
+from contracts.link.port import FENCED, Done
+from contracts.record_sizes import record_bytes
+from coordinator.publishing.batch_publisher import Prepared
+from coordinator.publishing.node_transactions import NodeTransactions, Record, Results
+from kafkaio.groups.stalls import Stalls
+from telemetry.health import Failure
+
+_BATCH, _BATCH_BYTES = 1_000, 4 << 20  # keep a transaction well within its timeout
+_SUBJECT = "transaction"
+
+
+class _Write(NamedTuple):
+    connection_id: str
+    item: Prepared | Record
+    done: Done
+
+
+class FencedWriter:
+    """Runs in the event loop. A write takes effect once, unless it is rejected or `FENCED`. Messages stay in order."""
+
+    def __init__(self, open_transactions: Callable[[Callable[[], bool]], NodeTransactions]) -> None:
+        """Args: `open_transactions` gets a function that says whether the writer is stopping."""
+        self._stopping = threading.Event()
+        self._transactions = open_transactions(self._stopping.is_set)
+        self._thread = ThreadPoolExecutor(1, "fenced-writer")
+        self._stalls = Stalls("QoS 2 and wills")
+        self._queue: deque[_Write] = deque()
+        self._has_work = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def superseded(self) -> frozenset[str]:
+        """The connections whose writes are fenced."""
+        return self._transactions.superseded
+
+    def start(self) -> None:
+        """Connect in the background."""
+        self._task = asyncio.create_task(self._run())
+
+    async def stop(self) -> None:
+        """Finish the current transaction. Queued writes get no result."""
+        self._stopping.set()
+        if self._task is not None:
+            self._task.cancel()
+        await asyncio.to_thread(self._thread.shutdown)
+        await asyncio.to_thread(self._transactions.close)
+
+    def failure(self) -> Failure | None:
+        """Why transactions keep failing, if they do; a `telemetry.health.Check`."""
+        return self._stalls.failure()
+
+    def write(self, connection_id: str, item: Prepared | Record, done: Done) -> None:
+        """Queue a write. The caller bounds how many are pending."""
+        self._queue.append(_Write(connection_id, item, done))
+        self._has_work.set()
+
+    async def _run(self) -> None:
+        await self._recover()
+        while True:
+            if not self._queue:
+                self._stalls.end(_SUBJECT)
+                self._has_work.clear()
+                await self._has_work.wait()
+            if batch := self._next_batch():
+                await self._commit(batch)
+
+    def _next_batch(self) -> list[_Write]:
+        batch: list[_Write] = []
+        size = 0
+        while self._queue and len(batch) < _BATCH and size < _BATCH_BYTES:
+            connection_id, item, done = write = self._queue.popleft()
+            if connection_id in self.superseded or (
+                isinstance(item, Prepared) and item.message.is_withdrawn()
+            ):
+                asyncio.get_running_loop().call_soon(done, FENCED)
+            else:
+                batch.append(write)
+                size += _size(item)
+        return sorted(batch, key=lambda write: isinstance(write.item, Record))
+
+    async def _commit(self, batch: list[_Write]) -> None:
+        results = await self._attempt(partial(self._transactions.commit, [write.item for write in batch]))
+        if results is None:
+            results = await self._recover()
+        if results:
+            self._stalls.end(_SUBJECT)
+        self._queue.extendleft(reversed([write for index, write in enumerate(batch) if index not in results]))
+        for index, result in results.items():
+            asyncio.get_running_loop().call_soon(
+                batch[index].done, result
+            )  # an exception must not end this task
+
+    async def _recover(self) -> Results:
+        while True:
+            await asyncio.sleep(self._stalls.backoff(_SUBJECT))
+            if (results := await self._attempt(self._transactions.recover)) is not None:
+                return results
+
+    async def _attempt(self, step: Callable[[], Results]) -> Results | None:
+        def attempt() -> Results | None:
+            try:
+                return step()
+            except (
+                Exception
+            ) as error:  # in the thread: its traceback holds the producer, whose destructor blocks
+                self._stalls.failed([_SUBJECT], "cannot complete a Kafka transaction", error)
+                return None
+
+        return await asyncio.wrap_future(self._thread.submit(attempt))
+
+
+def _size(item: Prepared | Record) -> int:
+    if isinstance(item, Record):
+        return record_bytes(item.key, item.value, item.headers)
+    message, routes = item.message, item.routes
+    return record_bytes(message.topic.encode(), message.payload, message.headers) + len(
+        routes[1] if routes else b""
+    )

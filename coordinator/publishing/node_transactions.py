@@ -1,0 +1,156 @@
+"""A gateway's transactions under its node's transactional id, and its recovery when one fails.
+
+An owner requests a lost node's disconnects and then fences the id. The node initializes the id and then reads those
+requests. So every producer is either fenced, or knows the connections for which it must not write (I5, I8).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from contracts import session_event
+from contracts.errors import RecordError
+from contracts.link.port import Result
+from coordinator.context import CoordinatorContext
+from coordinator.fencing import node_transactional_id
+from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
+from kafkaio import KafkaError, Message, Producer
+from kafkaio.errors import KafkaNotReadyError
+from kafkaio.offsets import Offsets
+from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking
+from kafkaio.ranges import RangeReader
+from kafkaio.records import position_of
+from kafkaio.transactions import Transaction, fencing_producer, transaction
+
+# A dead node's open transaction holds up readers until it times out. A slow Kafka gets longer with each failure.
+_TIMEOUTS_MS = (2_000, 2_000, 8_000, 30_000)
+_METADATA = 5.0  # seconds
+_REJECTIONS = (KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.RECORD_LIST_TOO_LARGE, KafkaError.INVALID_RECORD)
+
+
+class Record(NamedTuple):
+    """A record other than a message. Its key selects the partition."""
+
+    topic: str
+    value: bytes | None
+    key: bytes
+    headers: RecordHeaders
+
+
+Results = dict[int, Result]
+"""By index in a batch. A missing item has not been written."""
+
+
+class _Attempt:
+    """The delivery reports of one transaction."""
+
+    def __init__(self, context: CoordinatorContext, size: int) -> None:
+        self.if_committed: Results = dict.fromkeys(range(size), Result())
+        self.if_aborted: Results = {}
+        self.witness: tuple[str, int, int] | None = None
+        """The topic, partition and offset of one record, which is readable only if the transaction has committed."""
+        topics = context.topics
+        self._publishes, self._compacted = topics.publishes, (topics.retained, topics.delayed)
+
+    def delivered(self, index: int, error: KafkaError | None, record: Message) -> None:
+        if error is not None:
+            if error.code() in _REJECTIONS:  # it would fail every retry (I10)
+                self.if_aborted[index] = Result(error.str())
+        elif record.offset() is not None:
+            if record.topic() == self._publishes:
+                self.if_committed[index] = Result(None, *position_of(record))
+            if self.witness is None or self.witness[0] in self._compacted:
+                self.witness = record.topic() or "", *position_of(record)
+
+
+class _Unchecked(Transaction):
+    """Lets Kafka reject an oversize record. If it were dropped, its publisher would be acknowledged."""
+
+    def produce(
+        self,
+        topic: str,
+        value: bytes | None,
+        key: bytes,
+        headers: RecordHeaders = (),
+        partition: int = -1,
+        on_delivery: OnDelivery | None = None,
+    ) -> None:
+        produce_blocking(
+            self._producer, topic, value, key, headers=headers, partition=partition, on_delivery=on_delivery
+        )
+
+
+class NodeTransactions:
+    """For one thread. Methods block. Call `recover` first, and after any exception."""
+
+    def __init__(
+        self, context: CoordinatorContext, publisher: BatchPublisher, is_stopping: Callable[[], bool]
+    ) -> None:
+        self.superseded: frozenset[str] = frozenset()
+        """The connections that owners had asked to disconnect by the last recovery. Never `commit` for them."""
+        self._context, self._publisher, self._is_stopping = context, publisher, is_stopping
+        self._producer: Producer | None = None
+        self._in_doubt: _Attempt | None = None
+        self._failures = 0
+
+    def commit(self, batch: Sequence[Prepared | Record]) -> Results:
+        """Write a batch, whose messages precede its other records, in one transaction."""
+        producer, self._producer = self._producer, None
+        assert producer is not None  # noqa: S101 - `recover` comes first
+        attempt = self._in_doubt = _Attempt(self._context, len(batch))
+        self._failures += 1
+        with transaction(producer):
+            opened = _Unchecked(producer)
+            self._publisher.write(
+                opened, [one for one in batch if isinstance(one, Prepared)], attempt.delivered
+            )
+            for index, one in enumerate(batch):
+                if isinstance(one, Record):
+                    opened.produce(*one, on_delivery=partial(attempt.delivered, index))
+            opened.flush()
+            if attempt.witness is None:
+                raise KafkaNotReadyError("Kafka reported no offset for any record")
+        self._producer, self._in_doubt, self._failures = producer, None, 0
+        return attempt.if_committed
+
+    def recover(self) -> Results:
+        """Start a new producer, which completes or aborts the last transaction. Returns that batch's results."""
+        kafka, topics = self._context.kafka, self._context.topics
+        timeout_ms = _TIMEOUTS_MS[min(self._failures, len(_TIMEOUTS_MS) - 1)]
+        producer = fencing_producer(
+            kafka, node_transactional_id(topics, self._context.node), timeout_ms=timeout_ms
+        )
+        for topic in (topics.publishes, topics.session_requests, topics.retained):
+            producer.list_topics(topic, _METADATA)  # otherwise the first message waits for it
+        with RangeReader(kafka, is_cancelled=self._is_stopping) as reader:
+            self.superseded = self._read_disconnects(reader)
+            results = self._outcome(reader)
+        self._producer, self._in_doubt = producer, None
+        return results
+
+    def close(self) -> None:
+        """Disconnect."""
+        self._producer = None
+        self._publisher.close()
+
+    def _read_disconnects(self, reader: RangeReader) -> frozenset[str]:
+        topic = self._context.topics.disconnects(self._context.node)
+        with Offsets(self._context.kafka, committed=False, is_cancelled=self._is_stopping) as offsets:
+            start, end = offsets.starts(topic, 1)[0], offsets.end(topic)
+        found = set()
+        for record in reader.records(topic, 0, start, end):
+            with suppress(RecordError):  # the edge reports it
+                found.add(session_event.decode_disconnect(record.value()).connection)
+        return frozenset(found)
+
+    def _outcome(self, reader: RangeReader) -> Results:
+        if (attempt := self._in_doubt) is None:
+            return {}
+        if attempt.witness is not None:
+            topic, partition, offset = attempt.witness
+            if reader.at(topic, partition, [offset]):
+                return attempt.if_committed
+        return attempt.if_aborted

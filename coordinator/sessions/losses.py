@@ -1,0 +1,89 @@
+"""The steps between finding a node lost and releasing its sessions. The node may still be running.
+
+1. The owner commits a disconnect request for each of its connections.
+2. It fences the node's transactional id. A node that initializes the id later reads those requests first.
+3. It applies the request partition up to its end after the fence, so it knows all that the node has committed.
+4. It releases the connections of step 1, and no others.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.session_event import DisconnectWanted
+from coordinator.fencing import node_transactional_id
+from coordinator.sessions.effects import Disconnect, Effect
+from coordinator.sessions.ownership import MOST_EFFECTS, Ownership, Process
+from kafkaio import Kafka, KafkaException
+from kafkaio.offsets import Offsets
+from kafkaio.transactions import fencing_producer
+
+log = logging.getLogger(__name__)
+
+
+class Loss:
+    """One lost incarnation in one partition. No I/O."""
+
+    def __init__(self, process: Process, partition: int, ownership: Ownership) -> None:
+        self.process, self.partition, self._ownership = process, partition, ownership
+        self.end: int | None = None
+        """The request partition's end after the fence."""
+        self.is_fencing = self.is_complete = False
+        self._connections = ownership.connections(process)
+        self._unnotified = list(self._connections)
+
+    @property
+    def needs_fence(self) -> bool:
+        """Whether step 2 is next, once the effects so far are committed."""
+        return not self._unnotified and not self.is_fencing and self.end is None
+
+    def advance(self, position: int, now_ms: int) -> list[Effect]:
+        """The next effects, given that the events before `position` have been applied."""
+        if self._unnotified:
+            some, self._unnotified = self._unnotified[:MOST_EFFECTS], self._unnotified[MOST_EFFECTS:]
+            node = self.process[0]
+            return [
+                Disconnect(node, DisconnectWanted(self._connections[one], one, is_lost=True)) for one in some
+            ]
+        if self.end is None or position < self.end:
+            return []
+        effects = self._ownership.lose(self.process, now_ms, only=self._connections)
+        self.is_complete = self._connections.keys().isdisjoint(self._ownership.connections(self.process))
+        return effects
+
+
+class NodeFences:
+    """Performs step 2 in the background, so that other clients' CONNECTs do not wait for it (I14)."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topics = kafka, topics
+        self._threads = ThreadPoolExecutor(4, "node-fences")
+
+    def update(self, losses: Iterable[Loss]) -> None:
+        """Start the fences that are due, or have failed. Call it only when all effects are committed."""
+        due: dict[Process, dict[int, Loss]] = {}
+        for loss in losses:
+            if loss.needs_fence:
+                loss.is_fencing = True
+                due.setdefault(loss.process, {})[loss.partition] = loss
+        for (node, _), by_partition in due.items():
+            self._threads.submit(self._fence, node, by_partition)
+
+    def close(self) -> None:
+        """Wait for the running fences."""
+        self._threads.shutdown(cancel_futures=True)
+
+    def _fence(self, node: str, losses: Mapping[int, Loss]) -> None:
+        try:
+            fencing_producer(self._kafka, node_transactional_id(self._topics, node))
+            with Offsets(self._kafka, committed=False, timeout=3.0) as offsets:
+                for partition, end in offsets.ends(self._topics.session_requests, losses).items():
+                    losses[partition].end = end
+        except KafkaException as error:
+            log.warning("Cannot fence gateway %s; retrying: %s", node, error)
+        finally:
+            for loss in losses.values():
+                loss.is_fencing = False
