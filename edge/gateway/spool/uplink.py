@@ -50,6 +50,7 @@ class SpoolingUplink(UplinkWriter):
     def close(self) -> None:
         """End the incarnation. What is spooled goes to the next one; all else that waits is settled with `FENCED`."""
         self._stop_drain()
+        self._spool.has_delay_room = True  # nobody is left to ask
         waiting = [*self._uncommitted.values(), *(one.done for _, _, one in self._queue if one.done)]
         self._uncommitted.clear()
         self._queue.clear()

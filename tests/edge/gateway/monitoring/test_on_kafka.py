@@ -30,7 +30,8 @@ async def test_status_trace_and_system_topics(cluster, start):
 
     gauges = {name: read() for name, read in (coordinator.indicators | remote.edge.indicators).gauges.items()}
     assert (gauges["connections"], gauges["remote_edges"]) == (1, 1)
-    assert gauges.keys() == GAUGES.keys() - {"event_loop_delay_seconds"}
+    of_a_spool = {name for name in GAUGES if name.startswith(("spool_", "link_"))}
+    assert gauges.keys() == GAUGES.keys() - of_a_spool - {"event_loop_delay_seconds"}
 
     await remote.stop()
     with open_cluster(ClusterSettings(cluster.kafka, cluster.topics.prefix)) as observed:
