@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from confluent_kafka import KafkaException
-
 from bench.chaos.timeline import clock_time
-from kafkaio import Kafka
+from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
