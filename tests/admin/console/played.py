@@ -27,7 +27,7 @@ from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
 from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, PlayedParts
+from tests.admin.cluster.house import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, PlayedParts
 
 SECONDS_BETWEEN = 2.0
 """So often do parts say how they are."""
