@@ -1,0 +1,155 @@
+"""Store and forward: how fast an edge acknowledges without Kafka, and how fast it catches up."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from admin.stack import gateway
+from admin.stack.gateway import MqttAddress, coordinator_part, gateway_part
+from admin.stack.kafka import running_kafka
+from admin.stack.metrics import MetricsPorts
+from admin.stack.ports import LOOPBACK, free_ports
+from admin.stack.supervisor import Supervisor
+from bench.environment import Environment
+from bench.figures import Figure, Result, at_least, at_most
+from bench.load.ingest import IngestLoad, connected_publishers
+from bench.processes import resident_bytes
+from bench.relay import KafkaRelay
+from contracts.kafka_topics import KafkaTopics
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.topics import create_topics
+
+_TOPICS = KafkaTopics()
+_COORDINATOR = "coordinator"
+_PEER = "online, no spool"
+_OFFLINE_TARGET = 5_000.0
+_FLAT = 1.1  # the most that memory may grow after the first fifth of the messages
+_SAMPLE_SECONDS = 0.2
+_PATIENCE = 600.0  # seconds for any phase
+
+
+def measure_spool(environment: Environment) -> Result:
+    """A million messages into a spool and out of it, beside an edge without one. There is no router."""
+    environment.stop_stack()
+    count, folder = environment.million, environment.folder / "spool"
+    with running_kafka(folder) as (broker, supervisor), KafkaRelay(broker.bootstrap) as relay:
+        create_topics(broker.bootstrap, _TOPICS.shared(4), replication=1)
+        supervisor.start(coordinator_part(_COORDINATOR, broker.bootstrap))
+        supervisor.wait_for(_COORDINATOR, gateway.COORDINATING, gateway.SECONDS_TO_START)
+        with _edge(
+            supervisor.logs, "spooling", relay.bootstrap, {"SLUICEMQ_SPOOL": str(folder / "edge")}
+        ) as edge:
+            environment.tell("warming up")
+            edge.ingest(count // 20)
+            edge.drain()
+            with relay.refusing():
+                environment.tell("publishing without Kafka")
+                small_windows, _ = edge.ingest(count // 50, connections=100, window=2)
+                offline, filling = edge.ingest(count)
+            environment.tell("draining")
+            drained, draining = edge.drain()
+            environment.tell("publishing online")
+            spooling, _ = edge.ingest(count // 5)
+            edge.drain()
+        miscounted = abs(_count_published(broker.bootstrap) - edge.acknowledged)
+        with _edge(supervisor.logs, "plain", relay.bootstrap, {}) as plain:
+            online, _ = plain.ingest(count // 5)
+    return Result(
+        "spool",
+        f"An edge spools {count:,} messages of 256 B at QoS 1, then forwards them",
+        [
+            Figure("acknowledged offline", offline, "msg/s", at_least(_OFFLINE_TARGET), {_PEER: online}),
+            Figure("the same, 100 clients with 2 in flight each", small_windows, "msg/s"),
+            Figure("acknowledged online", spooling, "msg/s", None, {_PEER: online}),
+            Figure("drained into tbmq.msg.all", drained, "msg/s", at_least(online / 2), {_PEER: online}),
+            _memory("peak memory while spooling", filling),
+            _memory("peak memory while draining", draining),
+            Figure("difference between acknowledged and forwarded", miscounted, "messages", at_most(0)),
+        ],
+        details={"MiB while spooling": filling, "MiB while draining": draining},
+    )
+
+
+class _Edge:
+    """A running edge. Its measurements return messages per second, and samples of its resident MiB."""
+
+    def __init__(self, address: MqttAddress, pid: int, metrics_url: str) -> None:
+        self.acknowledged = 0
+        self._address, self._pid, self._metrics = address, pid, urlsplit(metrics_url)
+
+    def ingest(self, count: int, connections: int = 8, window: int = 1_000) -> tuple[float, list[float]]:
+        """Publish at least `count` messages."""
+        load = IngestLoad(self._address.host, self._address.port, 0, connections=connections, window=window)
+        return asyncio.run(asyncio.wait_for(self._ingest(load, count), _PATIENCE))
+
+    def drain(self) -> tuple[float, list[float]]:
+        """Wait until the spool is empty. The time to reconnect does not count."""
+        began_at, deadline = time.monotonic(), time.monotonic() + _PATIENCE
+        count, memory = self._spooled(), []
+        while left := self._spooled():
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"{left:,.0f} messages remain in the spool")
+            if left == count:
+                began_at = time.monotonic()
+            else:
+                memory.append(self._mebibytes())
+            time.sleep(_SAMPLE_SECONDS)
+        return count / (time.monotonic() - began_at), [*memory, self._mebibytes()]
+
+    async def _ingest(self, load: IngestLoad, count: int) -> tuple[float, list[float]]:
+        publishers, memory = await connected_publishers(load), []
+        began_at = time.monotonic()
+        for publisher in publishers:
+            publisher.begin()
+        while sum(one.acknowledged for one in publishers) < count:
+            await asyncio.sleep(_SAMPLE_SECONDS)
+            memory.append(self._mebibytes())
+        for publisher in publishers:
+            publisher.stop()
+        for publisher in publishers:
+            await publisher.settle()
+            publisher.close()
+        acknowledged = sum(one.acknowledged for one in publishers)
+        self.acknowledged += acknowledged
+        return acknowledged / (time.monotonic() - began_at), memory
+
+    def _mebibytes(self) -> float:
+        return resident_bytes(self._pid) / 2**20
+
+    def _spooled(self) -> float:
+        with closing(HTTPConnection(self._metrics.netloc, timeout=_PATIENCE)) as connection:
+            connection.request("GET", self._metrics.path)
+            families = text_string_to_metric_families(connection.getresponse().read().decode())
+        return next(one.samples[0].value for one in families if one.name == "sluicemq_gateway_spool_messages")
+
+
+@contextmanager
+def _edge(logs: Path, node: str, kafka: str, settings: Mapping[str, str]) -> Iterator[_Edge]:
+    address, metrics = MqttAddress(node, LOOPBACK, *free_ports(1)), MetricsPorts([node])
+    with Supervisor(logs) as supervisor:
+        supervisor.start(metrics.observed(gateway_part(address, kafka, settings=settings, role="edge")))
+        supervisor.wait_for(node, gateway.LISTENING, gateway.SECONDS_TO_START)
+        yield _Edge(address, supervisor.pid(node), metrics.urls[node])
+
+
+def _count_published(kafka: str) -> int:
+    with Offsets(kafka) as offsets, RangeReader(kafka) as reader:
+        return sum(
+            (record.key() or b"").startswith(b"bench/")
+            for partition, end in offsets.ends(_TOPICS.publishes).items()
+            for record in reader.records(_TOPICS.publishes, partition, 0, end)
+        )
+
+
+def _memory(name: str, samples: list[float]) -> Figure:
+    early = max(samples[: len(samples) // 5 + 1])
+    return Figure(name, max(samples), "MiB", at_most(_FLAT * early), {"in the first fifth": early})
