@@ -33,8 +33,10 @@ _LATE_HEADER_BYTES = 1_024  # the name of the routes header, and what the schedu
 
 def record_bytes(key: bytes, value: bytes | None, headers: Iterable[tuple[str, bytes | None]]) -> int:
     """An upper bound of a record's size, as Kafka counts it without compression."""
-    in_headers = sum(len(name.encode()) + len(data or b"") + _HEADER_FRAMING_BYTES for name, data in headers)
-    return FRAMING_BYTES + len(key) + len(value or b"") + in_headers
+    size = FRAMING_BYTES + len(key) + len(value or b"")
+    for name, data in headers:
+        size += len(name.encode()) + len(data or b"") + _HEADER_FRAMING_BYTES
+    return size
 
 
 def room_for_routes(message_bytes: int) -> int:

@@ -8,26 +8,23 @@ from typing import NamedTuple
 from contracts import (
     historical_record,
     persisted_record,
-    publish_record,
     session_event,
     state_record,
     subscription_record,
 )
 from contracts.errors import ContractError, RecordError
-from contracts.headers import PUBLISHED_AT, TRACE, Headers, first
+from contracts.headers import Headers
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope, read_envelope
 from contracts.link.leases import Fence, Join, Leave
 from contracts.link.messages import Request
 from contracts.link.port import InboundMessage, Log
-from contracts.publish_record import PublishRecord
 from contracts.routed_record import decode_route
 from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, WillBegun
 from contracts.shared_record import RecordHeaders
-from contracts.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
-from contracts.topics import EXCLUSIVE_PREFIX, validate_filter, validate_topic
+from contracts.topics import validate_filter
 from contracts.wall_clock import epoch_ms
-from coordinator.publishing.delaying import SpooledMessage
+from coordinator.intake.publishes import checked_will, read_publish
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
@@ -61,7 +58,8 @@ class Entry(NamedTuple):
 def read_inbox(record: Message) -> Entry:
     """A record of `tbmq.msg.inbox`."""
     try:
-        return Entry(offset_of(record), NO_ENVELOPE, _message(record, _headers(record), "", NO_ENVELOPE))
+        message = read_publish(record.key(), record.value(), _headers(record), "", NO_ENVELOPE)
+        return Entry(offset_of(record), NO_ENVELOPE, message)
     except ContractError as error:
         return Entry(offset_of(record), NO_ENVELOPE, error)
 
@@ -73,7 +71,9 @@ def read_uplink(record: Message, node: str) -> Entry:
         headers = _headers(record)
         envelope = read_envelope(headers)
         if envelope.kind == PUBLISH:
-            return Entry(offset, envelope, _message(record, headers, node, envelope))
+            return Entry(
+                offset, envelope, read_publish(record.key(), record.value(), headers[1:], node, envelope)
+            )
         if (log := _LOGS.get(envelope.kind)) is not None:
             own_headers = [(name, value or b"") for name, value in headers[1:]]
             found = LogRecord(log, record.key() or b"", record.value(), own_headers)
@@ -92,52 +92,6 @@ def _headers(record: Message) -> RecordHeaders:
         raise RecordError("a header's name is not UTF-8") from None
 
 
-def _message(record: Message, headers: RecordHeaders, node: str, envelope: Envelope) -> InboundMessage:
-    found = _publish_record(record.key(), record.value(), headers, node)
-    at_ms = None
-    if envelope.spooled is not None:
-        at_ms = max(0, min(envelope.spooled.at_ms, epoch_ms()))
-    elif found.properties.message_expiry is not None and found.properties.published_at_ms is None:
-        at_ms = epoch_ms()
-    known = _known_headers(found, at_ms)
-    if node and (trace := first(headers, TRACE)) is not None:
-        known.append((TRACE, trace))
-    return (InboundMessage if envelope.spooled is None else SpooledMessage)(
-        found.topic,
-        found.payload,
-        found.qos,
-        found.retain,
-        known,
-        found.client_id,
-        envelope.connection_id,
-        envelope.exchange,
-    )
-
-
-def _known_headers(found: PublishRecord, at_ms: int | None) -> Headers:
-    """Other headers could pass for the broker's own. `at_ms`, if given, becomes `published-at`."""
-    if at_ms is None:
-        return publish_record.encode_headers(found)
-    if found.properties is publish_record.NO_PROPERTIES:  # the same, without two slow copies
-        return [*publish_record.encode_headers(found), (PUBLISHED_AT, b"%d" % at_ms)]
-    return publish_record.encode_headers(
-        replace(found, properties=replace(found.properties, published_at_ms=at_ms))
-    )
-
-
-def _publish_record(
-    key: bytes | None, value: bytes | None, headers: RecordHeaders, node: str
-) -> PublishRecord:
-    """The message, with its true node and without routes."""
-    found = publish_record.decode(key, value, headers)
-    validate_topic(found.topic)
-    if found.topic.startswith((EXCLUSIVE_PREFIX, SYSTEM_PREFIX)):
-        is_own = found.topic.startswith(f"{BROKERS}/{node}/") or is_bridge_state(found.topic, found.client_id)
-        if not (node and is_own):
-            raise RecordError(f"the topic {found.topic[:80]!r} is reserved")
-    return found if found.node == node and not found.routes else replace(found, node=node, routes=())
-
-
 def _session_record(record: LogRecord, node: str) -> LogRecord:
     """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
     event = session_event.decode_event(record.value, record.headers)
@@ -147,9 +101,7 @@ def _session_record(record: LogRecord, node: str) -> LogRecord:
         event = replace(event, at_ms=epoch_ms(), will_delay=0)
         return record._replace(value=session_event.encode(event), ended_connection=event.connection)
     if isinstance(event, ConnectRequested):
-        if (will := event.will) is not None:
-            found = _publish_record(will.topic.encode(), will.payload, will.headers, node)
-            will = replace(will, headers=tuple(publish_record.encode_headers(found)))
+        will = None if event.will is None else checked_will(event.will, node)
         event = replace(event, at_ms=epoch_ms(), will=will)
         return record._replace(value=session_event.encode(event), headers=session_event.headers_of(event))
     return record

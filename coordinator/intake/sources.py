@@ -35,6 +35,7 @@ MAX_FENCED = 1_000
 """An edge that leaves more takeovers unanswered loses its lease, which keeps its record small."""
 MAX_STREAMS = 32
 """A restored spool is deduplicated if its messages are from the edge's last so many runs."""
+_ACCEPTED = Result()
 _UNKNOWN_BOOT = "fenced"  # the owner then keeps the will, and assumes that a full window was in flight
 
 
@@ -90,7 +91,7 @@ class Source:
         """Accept a message, or count and skip an entry that is invalid."""
         if not isinstance(prepared, Result):
             effects.publishes.append(prepared)
-            return Result()
+            return _ACCEPTED
         error = (prepared.error or str(entry.content))[:200]
         if not effects.rejected:  # one line for each batch
             log.warning("Skipped record %d:%d of %s: %s", self.partition, entry.offset, self.topic, error)
@@ -151,27 +152,23 @@ class Uplink(Source):
         is_latest = envelope.boot == self.state.boot
         if is_latest:
             self.heard_at = time.monotonic()
-            if not self._advance(envelope, effects):
-                return
-            if envelope.kind == Heartbeat.__name__:
-                self._heartbeat(envelope.epoch, effects)
-        elif envelope.spooled is not None:
-            return  # it stays in the spool until an incarnation has seen it committed
+        if envelope.spooled is not None:
+            # That of an earlier incarnation is still in the spool, unless the latest has sent it too.
+            if is_latest and self._advance_stream(envelope.spooled, effects):
+                self._publish(entry, prepared, effects)
+            return
+        if is_latest and envelope.kind == Heartbeat.__name__:
+            self._heartbeat(envelope.epoch, effects)
+        elif is_latest and envelope.sequence and envelope.kind not in UNORDERED_KINDS:
+            if envelope.sequence <= self.state.sequence:
+                return  # a producer that has lost its id may repeat records
+            self.state.sequence = envelope.sequence
         result = self._take(entry, prepared, effects, has_lease=is_latest and self.state.lease_ms > 0)
         if is_latest and envelope.wants_result:
             effects.results[envelope.sequence] = result
 
-    def _advance(self, envelope: Envelope, effects: Effects) -> bool:
-        """Note the number of a record of the latest incarnation; False if it must be skipped."""
-        if envelope.spooled is not None:
-            return self._advance_stream(envelope.spooled, effects)
-        if envelope.sequence and envelope.kind not in UNORDERED_KINDS:
-            if envelope.sequence <= self.state.sequence:
-                return False  # a producer that has lost its id may repeat records
-            self.state.sequence = envelope.sequence
-        return True
-
     def _advance_stream(self, position: SpoolPosition, effects: Effects) -> bool:
+        """Note a spooled message's position; False if it must be skipped."""
         streams = self.state.streams
         last = streams.get(position.stream, 0)
         if position.sequence > last + 1 and not position.is_oldest:
@@ -211,7 +208,7 @@ class Uplink(Source):
             self.state.lease_ms = 0
         elif has_lease and isinstance(content, bytes) and envelope.epoch == self.state.epoch:
             effects.requests.append((envelope, content))
-        return Result()
+        return _ACCEPTED
 
     def _passes_fence(self, record: LogRecord, *, has_lease: bool) -> bool:
         """Whether the record only cleans up after a superseded connection."""

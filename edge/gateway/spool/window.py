@@ -10,9 +10,9 @@ import math
 
 from edge.gateway.spool.batches import Batch
 
-_MIN_BYTES, _MAX_BYTES = 64 << 10, 4 << 20
+_MIN_BYTES, _MAX_BYTES = 64 << 10, 8 << 20
 _MESSAGE_BYTES = 512  # added for each message, because the coordinator's time depends on their number
-_QUEUEING = 0.5  # seconds of delay that the drain may cause
+_QUEUEING = 1.0  # seconds of delay that the drain may cause
 
 
 class Window:
@@ -43,7 +43,7 @@ class Window:
             self._size = max(self._size - cost // 2, _MIN_BYTES)
         elif self._growth > 0:
             self._growth -= cost
-            self._size = min(self._size + cost, _MAX_BYTES)
+            self._size = min(self._size + cost // 2, _MAX_BYTES)
 
 
 def _cost(batch: Batch) -> int:

@@ -167,5 +167,5 @@ def test_the_window_fills_a_link_without_a_long_queue(bytes_per_second, round_tr
             in_flight.append((now, free_at + round_trip))
         sent_at, now = in_flight.popleft()
         window.committed(batch, now - sent_at)
-        assert free_at - now < 2
+        assert free_at - now < 3  # seconds; with more, the edge would go offline
     assert 2_000 * seconds / now > 0.8
