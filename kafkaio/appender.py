@@ -54,6 +54,7 @@ class Appender:
         self._overflow: deque[tuple[str, bytes | None, bytes, Headers, Durable, int]] = deque()
         self._waiting: list[Callable[[], None]] = []
         self._reported_at = 0.0
+        self._produced = self._reported = 0
 
     def append(
         self,
@@ -133,6 +134,7 @@ class Appender:
             if error.args[0].code() == KafkaError._FATAL:
                 raise BufferError from None  # the next poll raises the cause
             raise
+        self._produced += 1
 
     def _drain_overflow(self) -> None:
         while self._overflow and self.failure is None:
@@ -156,7 +158,9 @@ class Appender:
             # librdkafka queues a fatal error ahead of the reports of the records that it fails because of it.
             if not self._producer.poll(seconds):
                 return
-            self._reported_at = self._loop.time()
+            # The poll also counts connection errors and log lines, which are no progress.
+            if (reported := self._produced - len(self._producer)) > self._reported:
+                self._reported, self._reported_at = reported, self._loop.time()
             self._drain_overflow()
             ready, self._waiting = self._waiting, []
             for resume in ready:

@@ -63,3 +63,17 @@ async def test_a_callback_that_raises_on_a_rejection_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     Appender(brokers.bootstrap, fatal.set_result).enqueue("t", bytes(3 << 20), b"k", [], lambda *_: 1 / 0)
     assert isinstance(await asyncio.wait_for(fatal, 10), ZeroDivisionError)
+
+
+async def test_connection_errors_do_not_end_a_stall():
+    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as server:
+        errors = asyncio.Queue()
+        appender = Appender(
+            f"127.0.0.1:{server.sockets[0].getsockname()[1]}", overrides={"error_cb": errors.put_nowait}
+        )
+        appender.append("t", b"", b"", [], lambda *_: None)
+        loop = asyncio.get_running_loop()
+        appended_at = loop.time()
+        await errors.get()
+        assert loop.time() - appended_at <= appender.stalled_for
+        appender.close(0)
