@@ -40,6 +40,7 @@ class Lease:
                 log.warning(
                     "Waiting for a coordinator; run `sluicemq coordinator` or `sluicemq gateway` near Kafka"
                 )
+        self._asked_at = None  # heartbeats from before the first epoch get no answer
         return await self.clock.synchronize(self._link)
 
     def stop(self) -> None:

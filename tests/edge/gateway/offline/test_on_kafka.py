@@ -33,6 +33,7 @@ async def test_clients_outlast_the_link(cluster, start, tmp_path, monkeypatch, c
             role="edge",
             kafka=relay.bootstrap,
             lease=4,
+            application_clients="app",
             spool=tmp_path / "spool",
             on_fatal=fatal.append,
         )
@@ -56,9 +57,10 @@ async def test_clients_outlast_the_link(cluster, start, tmp_path, monkeypatch, c
         assert await sensor.publish("commands", "retained", retain=True) == 0
         with relay.stalled():
             in_flight = await within(Peer.connect(far, will=Will("wills", b"never")))
-            returner = await within(join(far, "paho", 60))
-            assert present(returner)
-            exactly_once = returner.publish("t", b"held", 2)
+            returner = await within(Peer.connect(far, V3_1_1, "paho", clean_start=False))
+            application = await within(Peer.connect(far, V3_1_1, "app", clean_start=False))
+            assert present(returner.client)
+            exactly_once = returner.client.publish("t", b"held", 2)
             mover = await within(join(far, "mover", 60, clean_start=True))
             assert await within(mover.publish("t", b"before moving", 1)) == 0
             await Peer.connect(far, client_id="dying", will=Will("wills", b"offline"))
@@ -70,8 +72,7 @@ async def test_clients_outlast_the_link(cluster, start, tmp_path, monkeypatch, c
         assert await within(mourned.client.ended) == ReasonCode.SERVER_BUSY
         assert await within(mover.ended) == ReasonCode.SESSION_TAKEN_OVER
         assert await within(exactly_once) == 0
-        persistent = await Peer.connect(far, version=V3_1_1, client_id="late", clean_start=False)
-        for peer in (sensor, in_flight, persistent):
+        for peer in (sensor, in_flight, returner, application):
             await peer.subscribe("commands")
             assert await peer.payloads() == ["retained"]
         await within(moved.ping())
