@@ -100,6 +100,11 @@ class OrderedServerConnection(ServerConnection):
         """Whether the application has yet to confirm a SUBSCRIBE or UNSUBSCRIBE."""
         return bool(self._change_sizes)
 
+    @property
+    def has_deferred_changes(self) -> bool:
+        """Whether one was set aside and has not been restored; also after the end."""
+        return self._deferred is not None and self._deferred.size > 0
+
     def can_resume(self, *, publishes_durable: bool) -> bool:
         """Whether ``resume`` would make progress."""
         if self._state is not State.CONNECTED:
@@ -325,7 +330,8 @@ class OrderedServerConnection(ServerConnection):
 
     def _end(self, reason_code: int | None, *, will_wanted: bool) -> None:
         self._discard_backlog()
-        self._deferred = None
+        if self._deferred is not None:
+            self._deferred.frames.clear()
         super()._end(reason_code, will_wanted=will_wanted and not self._is_will_discarded)
 
     def _discard_backlog(self) -> None:

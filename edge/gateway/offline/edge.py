@@ -21,8 +21,8 @@ from edge.gateway.link.joining import check_cluster, check_edge_access, duplicat
 from edge.gateway.link.lease import Lease
 from edge.gateway.link.remote import Superseded
 from edge.gateway.link.tuning import producer_settings
-from edge.gateway.offline.clients import SpoolingClients
 from edge.gateway.offline.link import SpoolingLink
+from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.settings.config import GatewayConfig
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink

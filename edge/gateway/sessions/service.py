@@ -6,11 +6,11 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.offline.clients import SpoolingClients
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.answers import Answers
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.sessions.will_publishing import WillPublishing
 from edge.gateway.subscriptions.subscribing import Subscribing
 from telemetry.stall_watchdog import StallWatchdog

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+from contracts.delayed_record import DELAYED_PREFIX
 from contracts.link.port import FENCED, Done, Result
 from contracts.session_event import ConnectionEnded as Ended
 from contracts.session_event import ConnectRequested, DisconnectWanted, ExchangeReleased, Granted
@@ -22,9 +23,9 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.session_handle import Phase, SessionHandle, new_connection_id
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.offline.known_sessions import KnownSessions
-from edge.gateway.offline.wills import HeldWills
 from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.provisional.known_sessions import KnownSessions
+from edge.gateway.sessions.provisional.wills import HeldWills
 from edge.gateway.sessions.will_publishing import WillPublishing, will_of
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.events import ConnectionEnded
@@ -96,6 +97,10 @@ class SpoolingClients(Clients):
         """See `Clients`."""
         if (handle := connection.handle) is not None and handle not in self._waiting_since:
             self._known.disconnected(handle.client_id, handle.expiry)
+            if connection.core.has_deferred_changes and not self._context.config.spool_qos2:
+                self._known.set_local(
+                    handle.client_id, False
+                )  # Session Present 0 will make it subscribe again
             if handle.phase is Phase.ASKING:
                 connection.is_will_left = event.will_wanted and connection.will is not None
                 self._report_end(handle, handle.expiry)
@@ -110,12 +115,16 @@ class SpoolingClients(Clients):
     def granted(self, answer: Granted) -> None:
         """A provisional connection continues only if the grant agrees with its CONNACK."""
         handle = self._find(answer.connection)
-        if (
-            handle is None
-            or not handle.is_provisional
-            or handle.phase is not Phase.ASKING
-            or answer.is_partial
+        if handle is None or handle.phase is not Phase.ASKING or answer.is_partial:
+            super().granted(answer)
+            return
+        is_known = not handle.clean_start and handle.client_id in self._known
+        if self._known.is_local(handle.client_id) and (
+            handle.session_present if handle.is_provisional else is_known
         ):
+            answer = replace(answer, session_present=True)  # the edge has all of its state
+        self._known.set_local(handle.client_id, False)
+        if not handle.is_provisional:
             super().granted(answer)
         elif answer.session_present != handle.session_present:
             if not answer.session_present:
@@ -154,6 +163,8 @@ class SpoolingClients(Clients):
             self._held_wills.reconnected(
                 client_id, clean_start=handle.clean_start and not handle.is_provisional
             )
+            if handle.clean_start:
+                self._discard_exchanges(handle)
             done = partial(self._requested, handle, self._registry[handle], event.will)
         elif event.is_will_left:
             done = self._unreported_wills.begin(client_id, lambda _: None)
@@ -175,10 +186,17 @@ class SpoolingClients(Clients):
         """Accept a client's waiting connection, once its older ones are closed."""
         handle = next(filter(self._is_open, self._registry.queue(client_id)), None)
         if handle is not None and self._context.config.spool_qos2:
+            if handle.clean_start or client_id not in self._known:
+                self._discard_exchanges(handle)
             # A repeated PUBLISH is acknowledged from memory, so its original must be on disk first (I1).
             self._spool.note(_BARRIER, None, lambda _: self._accept_provisionally(handle))
         elif handle is not None:
             self._accept_provisionally(handle)
+
+    def _discard_exchanges(self, handle: SessionHandle) -> None:
+        """Ahead of a new session's CONNACK, so that a crash cannot bring them back."""
+        if handle in self._waiting_since:
+            self._spool.exchanges.resume(handle.client_id, False, None, self._registry[handle].core.limits)
 
     def _is_open(self, handle: SessionHandle) -> bool:
         return handle.phase is not Phase.OVER and self._registry[handle].core.state is not State.CLOSED
@@ -194,6 +212,8 @@ class SpoolingClients(Clients):
         self._waiting_since.pop(handle, None)
         if handle.phase is not Phase.CONNECTED:  # otherwise the grant has arrived
             handle.session_present = not handle.clean_start and client_id in self._known
+            if handle.expiry and not handle.session_present:
+                self._known.set_local(client_id, True)
         if handle.phase is Phase.HELD:
             self._held_wills.reconnected(client_id, clean_start=handle.clean_start)
             self._held_wills.hold(client_id, will_of(connection), handle.expiry)
@@ -258,6 +278,8 @@ class SpoolingClients(Clients):
             or core.has_unconfirmed_changes
             or self._has_subscriptions(connection)
         )
+        # A delayed publish may have waited for the quota; it is then fenced, and never acknowledged.
+        is_intact &= not any(one.topic.startswith(DELAYED_PREFIX) for one in connection.unconfirmed)
         if core.state is not State.CONNECTED or core.is_draining or connection.is_given_up or not is_intact:
             connection.is_given_up = True
             self._end(handle, ReasonCode.SERVER_BUSY)

@@ -6,7 +6,7 @@ import pytest
 
 from contracts.link.port import FENCED, Result
 from contracts.session_event import DisconnectWanted, InboundExchange, Refused
-from edge.gateway.offline.clients import SpoolingClients
+from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.packets import Disconnect, Publish, PubRel, Subscribe, Subscription, Will
@@ -110,8 +110,19 @@ async def test_qos2_waits_for_the_sessions_exchanges(site):
     assert site.handled == ["registered", "release", "new"]
 
 
-async def test_a_session_that_the_cluster_lacks_is_not_presented_again(site):
-    first, second = await site.accept(**PERSISTENT), await site.accept(**PERSISTENT)
+@pytest.mark.parametrize("is_online", [False, True])
+async def test_a_session_that_began_offline_continues(site, is_online):
+    send(await site.accept(**PERSISTENT), Disconnect())
+    connection = site.connect(**PERSISTENT) if is_online else await site.accept(**PERSISTENT)
+    site.clients.go_online()
+    site.grant(session_present=False)
+    assert (connection.core.state, connection.handle.session_present) == (State.CONNECTED, True)
+    assert "local-session/id" not in site.spool.notes
+
+
+async def test_a_new_session_that_has_lost_its_subscribe_begins_again(site):
+    send(first := await site.accept(**PERSISTENT), SUBSCRIBE)
+    second = await site.accept(**PERSISTENT)
     assert (first.handle.session_present, second.handle.session_present) == (False, True)
     site.clients.go_online()
     site.grant(session_present=False)

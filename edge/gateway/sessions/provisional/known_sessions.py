@@ -9,6 +9,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.spool.spool import Spool
 
 _PREFIX = "session/"
+_LOCAL = "local-session/"
 _LIMIT = 100_000  # sessions; the least recently used one is forgotten
 
 
@@ -34,8 +35,19 @@ class KnownSessions:
         if expiry != NEVER and (key := _PREFIX + client_id) in self._expiries:
             self._set(key, b"%d" % (epoch_ms() + expiry * 1_000) if expiry else None)
 
+    def is_local(self, client_id: str) -> bool:
+        """Whether the session began offline, so that the cluster cannot know it yet."""
+        return _LOCAL + client_id in self._spool.notes
+
+    def set_local(self, client_id: str, is_local: bool) -> None:
+        """See `is_local`."""
+        if is_local != self.is_local(client_id):
+            self._spool.note(_LOCAL + client_id, b"" if is_local else None)
+
     def _set(self, key: str, value: bytes | None) -> None:
         if self._expiries.pop(key, None) != value:
             self._spool.note(key, value)
         if value is not None:
             self._expiries[key] = value
+        else:
+            self.set_local(key.removeprefix(_PREFIX), False)

@@ -1,0 +1,1 @@
+"""Connections that a spooling edge accepts before the cluster has granted their sessions."""
