@@ -6,6 +6,9 @@ client calls `check` first.
 
 A busy event loop is not a freeze: other threads keep the gateway in the owners' group, so it keeps its sessions.
 Therefore a thread measures freezes. A remote edge is fenced instead.
+
+A gateway that is only cut off from Kafka reads the disconnect requests when it returns, unless they have expired. It
+therefore treats an outage of nearly their retention as a freeze.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from collections.abc import Callable
 log = logging.getLogger(__name__)
 
 _BEAT = 0.5  # seconds
+_LONGEST_OUTAGE = 3_000.0  # seconds; a disconnect topic keeps its records for an hour
 
 
 def freeze_limit(session_timeout: float) -> float:
@@ -30,16 +34,24 @@ def freeze_limit(session_timeout: float) -> float:
 class StallWatchdog:
     """Watches the process from a thread; a timer calls `check` while no client does."""
 
-    def __init__(self, limit: float | None, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        limit: float | None,
+        clock: Callable[[], float] = time.monotonic,
+        *,
+        stalled_for: Callable[[], float] = lambda: 0.0,
+    ) -> None:
         """Start watching.
 
         Args:
             limit: The longest harmless freeze in seconds; None disables the watchdog.
             clock: Monotonic seconds; it must advance while the loop is busy.
+            stalled_for: Seconds for which Kafka has acknowledged nothing.
         """
         self._limit = math.inf if limit is None else limit
         self._listeners: list[Callable[[], None]] = []
-        self._clock = clock
+        self._clock, self._stalled_for = clock, stalled_for
+        self._is_cut_off = False
         self._running_at = clock()
         self._loop = asyncio.get_running_loop()
         self._timer = self._loop.call_later(_BEAT, self._beat)
@@ -73,4 +85,10 @@ class StallWatchdog:
 
     def _beat(self) -> None:
         self.check()
+        was_cut_off = self._is_cut_off
+        self._is_cut_off = self._stalled_for() > _LONGEST_OUTAGE and self._limit < math.inf
+        if self._is_cut_off and not was_cut_off:
+            log.warning("Kafka has been unreachable for %.0f s; disconnecting all clients", _LONGEST_OUTAGE)
+            for listener in self._listeners:
+                listener()
         self._timer = self._loop.call_later(_BEAT, self._beat)

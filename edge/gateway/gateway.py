@@ -58,7 +58,8 @@ class Edge:
         tracing = self._tracing = Tracing(config.node, config.topics, link)
         # A remote edge that resumes after a freeze is fenced, so it need not drop its clients as a precaution.
         watchdog = self._watchdog = StallWatchdog(
-            None if link.is_remote else freeze_limit(config.session_timeout)
+            None if link.is_remote else freeze_limit(config.session_timeout),
+            stalled_for=lambda: link.stalled_for,
         )
 
         publishing = PublishPipeline(context, offsets, tracing, events, watchdog)

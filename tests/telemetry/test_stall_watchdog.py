@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from telemetry.stall_watchdog import StallWatchdog
+from tests.live.peers import eventually
 
 
 async def test_a_late_look_counts_as_away_once() -> None:
@@ -46,6 +47,17 @@ async def test_a_blocked_loop_counts_only_if_threads_stopped_too(monkeypatch, st
     watchdog.check()
     watchdog.stop()
     assert len(frozen) == freezes
+
+
+@pytest.mark.parametrize(("limit", "reports"), [(600, 2), (None, 0)])
+async def test_each_long_kafka_outage_is_reported_once(monkeypatch, limit, reports):
+    monkeypatch.setattr("telemetry.stall_watchdog._BEAT", 0.001)
+    stalls, reported = [60, 3_100, 3_200, 0, 3_100], []
+    watchdog = StallWatchdog(limit, stalled_for=lambda: stalls.pop(0) if stalls else 0)
+    watchdog.on_frozen(lambda: reported.append(True))
+    await eventually(lambda: not stalls, "five beats")
+    watchdog.stop()
+    assert len(reported) == reports
 
 
 async def test_without_a_limit_no_freeze_is_reported():
