@@ -14,7 +14,6 @@ from contracts.consumer_groups import sessions_group
 from contracts.session_census import Census
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
-from coordinator.sessions.effects import Effect
 from coordinator.sessions.fences import Fences
 from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.losses import Loss, NodeFences
@@ -116,6 +115,7 @@ class Owner(Role[OwnedPartition]):
         partitions = batch.states.values()
         for process in self._liveness.take_lost():
             self._lose(process, partitions)
+        self._repair(batch)
         if batch.records:
             self._count(partitions)
         now_ms, decided_at = epoch_ms(), time.monotonic()
@@ -123,21 +123,26 @@ class Owner(Role[OwnedPartition]):
         for number, owned in batch.states.items():
             if number in batch.ends:
                 owned.reached(batch.ends[number])
-            effects: list[Effect] = []
             if number in batch.records or owned.is_due(now_ms):
                 batch.changed.add(number)
                 others = self._sessions_besides(owned, partitions)
-                effects = owned.decide(batch.records.get(number, ()), now_ms, others)
-            if effects := effects + owned.repairs(
-                self._tombstones
-            ):  # events without effects may be read again
-                batch.changed.add(number)
-                decided.append((owned, effects))
+                if effects := owned.decide(batch.records.get(number, ()), now_ms, others):
+                    decided.append((owned, effects))  # events without effects may be read again
         if decided:
             self._transactions.commit(batch, decided, decided_at)
         self._watch(partitions)
         if sum(map(len, batch.records.values())) >= _BUSY:
             time.sleep(min(_PAUSE * (time.monotonic() - decided_at), _GATHER))
+
+    def _repair(self, batch: GroupBatch[OwnedPartition]) -> None:
+        """Undo late tombstones before any grant: a client that returns to its node does not rewrite its routes."""
+        repairs = [
+            (one, effects) for one in batch.states.values() if (effects := one.repairs(self._tombstones))
+        ]
+        if repairs:
+            # Nothing fences the repairs, so an empty commit first proves that this owner's state is current.
+            self._transactions.commit(batch, [(owned, []) for owned, _ in repairs], time.monotonic())
+            self._transactions.commit(batch, repairs, time.monotonic())
 
     def _watch(self, partitions: Collection[OwnedPartition]) -> None:
         self._liveness.watch(frozenset(one for owned in partitions for one in owned.ownership.processes))

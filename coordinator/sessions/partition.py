@@ -55,7 +55,7 @@ class OwnedPartition:
         self._end_seen = end
 
     def repairs(self, tombstones: RecentTombstones) -> list[Effect]:
-        """Undo the new tombstones that deleted an offline session's subscription. Call it after `decide`."""
+        """Undo the new tombstones that deleted an offline session's subscription."""
         keys, self._tombstones_seen = tombstones.since(self._tombstones_seen)
         effects: list[Effect] = []
         for key in set(keys):

@@ -7,10 +7,11 @@ import pytest
 
 from admin.demo.client import Client, new_session
 from bench.relay import KafkaRelay, _ClientSocket
-from edge.mqtt.packets import Connect, Will
+from contracts.link.port import Log
+from edge.mqtt.packets import Connect, Subscription, Will
 from edge.mqtt.protocol import ProtocolVersion
 from tests.coordinator.publishing.test_batch_publisher import records
-from tests.coordinator.sessions.test_cluster import join, present
+from tests.coordinator.sessions.test_cluster import Durable, join, present
 from tests.live.peers import eventually, within
 
 pytestmark = [pytest.mark.live, pytest.mark.system]
@@ -58,6 +59,7 @@ async def publish_and_move(name, relay, client, elsewhere):
     client.ignore()
     moved = await resume(elsewhere, name, client.session)
     assert present(moved)
+    await within(moved.subscribe(Subscription("t", 1)))
     await within(asyncio.gather(*acknowledged, moved.publish(name, b"newer", 2, retain=True)))
     relay.resume()
     await within(client.ended)  # I7
@@ -74,9 +76,9 @@ async def drop_and_move(name, relay, client, elsewhere):
     await within(moved.disconnect())
 
 
-async def test_late_qos_2_messages_and_wills_are_not_duplicated(relays, start, cluster, monkeypatch):
+async def test_late_qos_2_messages_wills_and_tombstones_do_no_harm(relays, start, cluster, monkeypatch):
     monkeypatch.setattr("coordinator.sessions.membership.RECOVERY", 0)
-    (_, elsewhere), (_, combined), (_, edge), (_, other) = await asyncio.gather(
+    (gateway, elsewhere), (_, combined), (_, edge), (_, other) = await asyncio.gather(
         start("gw0"),
         start("gw1", kafka=relays[0].bootstrap),
         start("edge1", "edge", kafka=relays[1].bootstrap),
@@ -103,3 +105,14 @@ async def test_late_qos_2_messages_and_wills_are_not_duplicated(relays, start, c
     for key in expected:
         assert [one.value() for one in retained if one.key() == key] == [HELD, b"newer"]
     assert sorted(one.value() for one in records(cluster, topics.delayed)) == [b"edge", b"gw"]
+
+    def latest(topic, key):
+        return [one.value() for one in records(cluster, topic) if one.key() == key][-1]
+
+    await eventually(lambda: b'"offline"' in latest(topics.sessions, b"gw"), "the connection's end")
+    route, deleted = latest(topics.subscriptions, b"gw\0t"), Durable()
+    gateway.edge.context.link.append(Log.SUBSCRIPTIONS, b"gw\0t", None, done=deleted.one())
+    await deleted.all()
+    await eventually(
+        lambda: latest(topics.subscriptions, b"gw\0t") == route, "the repair of a late tombstone"
+    )
