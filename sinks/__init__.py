@@ -1,9 +1,9 @@
-"""Sinks: Spark jobs that fold what persistent clients are owed into a store, and keep messages and statistics.
+"""Sinks: Spark jobs that store persistent clients' queues, published messages and statistics.
 
-job         the sink of persistent sessions; `persisted` is what it does with the log
+job         the session sink; its logic is in `persisted`
 archive, messages, historical
-            the other sinks; each has its own job
-several     some or all of them in one process
+            the other sinks, each with its own job
+several     any combination of them in one process
 
-Each is a composition of `contracts`, `stores` and pyspark. Nothing here imports edge, routing or admin.
+Built on `contracts`, `stores` and pyspark. Never imports edge, routing or admin.
 """

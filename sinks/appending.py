@@ -1,7 +1,6 @@
-"""Appending a log's Kafka partitions to a store in SQL; runs in Spark's Python workers.
+"""Appends Kafka partitions to an SQL store; runs in Spark's Python workers.
 
-Rows come in offset order. Each chunk of them is one transaction together with the position behind it, so whatever is
-run again passes over what is in.
+Rows arrive in offset order. Each chunk is committed with its end offset, so a retry skips rows already stored.
 """
 
 from __future__ import annotations
@@ -15,24 +14,24 @@ from typing import Any, Protocol
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from sinks.outcomes import Counters, Outcome, Trouble, encode_outcome
+from sinks.outcomes import Counters, Outcome, WriteFailure, encode_outcome
 from sinks.partition_rows import is_behind, runs
 from stores import StalePositionError, StoreUnavailableError
 
 
 class RowStore(Protocol):
-    """What is appended to."""
+    """A store that rows are appended to."""
 
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """The next offset of each partition; None where nothing of it is there."""
+        """The next offset of each partition; None if nothing is stored for it."""
         ...
 
     def write(self, partition: int, begins: int | None, next_offset: int, rows: Sequence[Any]) -> None:
-        """Write rows, and that the partition is in up to `next_offset`; all of it or nothing.
+        """Write rows and advance the partition to `next_offset`, atomically.
 
         Raises:
-            StalePositionError: The partition does not stand at `begins`.
-            StoreUnavailableError: The store does not answer.
+            StalePositionError: The stored position is not `begins`.
+            StoreUnavailableError: The store is unavailable.
         """
         ...
 
@@ -41,85 +40,85 @@ class RowStore(Protocol):
         ...
 
     def drop_older(self, before_ms: int) -> int:
-        """Delete what is from before a time; how much went."""
+        """Delete rows older than `before_ms` and return their count."""
         ...
 
     def close(self) -> None:
-        """Give the connections back."""
+        """Close the connections."""
         ...
 
 
 class RowFormat(Protocol):
-    """What is stored of a log, and where. It is sent to workers, and opens one store in each."""
+    """Converts records to rows and opens their store. Serialized to the workers."""
 
     def __hash__(self) -> int:
-        """A worker keeps the store of the last one."""
+        """The key under which a worker caches its open store."""
         ...
 
     def open(self) -> RowStore:
-        """The store."""
+        """Open the store."""
         ...
 
     def read(self, rows: pa.RecordBatch) -> Iterator[tuple[int, Any | None]]:
-        """Each row's offset and what is stored of it; None: nothing, since it is unreadable."""
+        """Yield each record's offset and the row to store, or None if the record is malformed."""
         ...
 
     def size(self, row: Any) -> int:
-        """About how many bytes of memory and transaction a row takes."""
+        """A row's approximate size in bytes."""
         ...
 
 
 MAX_CHUNK_BYTES = 8 << 20
-"""What one transaction brings at most, but for a last row: bounds the worker's memory, and how long others wait."""
+"""Bytes per transaction, exceeded by at most one row. Bounds worker memory and how long other writers wait."""
 MAX_CHUNK_ROWS = 10_000
-"""The same as a number of rows."""
+"""Rows per transaction."""
 
 
 @dataclass(frozen=True)
 class AppendTask:
-    """What a worker has to know. It is sent there with each batch."""
+    """The parameters sent to the workers with each batch."""
 
     format: RowFormat
     known: dict[int, int | None]
-    """Where each partition stood in the store when the driver last heard of it."""
+    """The driver's last known position of each partition."""
 
 
 def append_partitions(batches: Iterator[pa.RecordBatch], task: AppendTask) -> Iterator[pa.RecordBatch]:
-    """Append the Kafka partitions that came to one of Spark's tasks, one after the other; gives a row for each."""
+    """Append each Kafka partition of a Spark task in turn; yields one outcome row per partition."""
     found = itertools.chain.from_iterable(map(runs, batches))
     for partition, run in itertools.groupby(found, key=operator.itemgetter(0)):
         yield encode_outcome(_append(partition, (rows for _, rows in run), task))
-    # Advancing to the next group has read the last one to its end, as Spark's workers must.
+    # groupby has consumed all input, as Spark requires of a worker.
 
 
 def _append(partition: int, batches: Iterator[pa.RecordBatch], task: AppendTask) -> Outcome:
     known, counters = task.known.get(partition), Counters()
-    stands = known
+    stored = known
     trouble, reason = None, None
     try:
         store = _opened(task.format)
-        stands = store.positions([partition])[partition]
-        if is_behind(stands, known):
-            trouble = Trouble.POSITION_LOST
-            reason = f"the store has fallen back in partition {partition}, from {known} to {stands}"
+        stored = store.positions([partition])[partition]
+        if is_behind(stored, known):
+            trouble = WriteFailure.POSITION_LOST
+            reason = f"the stored offset of partition {partition} moved back from {known} to {stored}"
         else:
-            for next_offset, rows in _chunks(batches, stands or 0, task.format, counters):
-                store.write(partition, stands, next_offset, rows)
-                stands = next_offset
+            for next_offset, rows in _chunks(batches, stored or 0, task.format, counters):
+                store.write(partition, stored, next_offset, rows)
+                stored = next_offset
                 counters.stored += len(rows)
     except StoreUnavailableError as error:
-        trouble, reason = Trouble.STORE_AWAY, str(error)
+        trouble, reason = WriteFailure.STORE_UNAVAILABLE, str(error)
     except StalePositionError as error:
-        trouble, reason = Trouble.STALE, str(error)
-    return Outcome(partition, stands, counters, trouble, reason)
+        trouble, reason = WriteFailure.STALE, str(error)
+    return Outcome(partition, stored, counters, trouble, reason)
 
 
 def _chunks(
     batches: Iterator[pa.RecordBatch], begins: int, format: RowFormat, counters: Counters
 ) -> Iterator[tuple[int, list[Any]]]:
-    """Rows from an offset on, with the offset behind them, as much as one transaction is to bring.
+    """Yield (next offset, rows) in transaction-sized chunks, starting at `begins`.
 
-    The last offset is that behind the last row, also where nothing of it is stored.
+    The final offset also covers trailing records that are not stored.
     """
     chunk: list[Any] = []
     used, yielded, end = 0, begins, begins
@@ -147,5 +146,5 @@ def _chunks(
 
 @functools.lru_cache(maxsize=1)
 def _opened(format: RowFormat) -> RowStore:
-    """The store, kept for the life of the worker: Spark uses workers again, and connecting costs more than a batch."""
+    """Cache the store: Spark reuses workers, and connecting costs more than a batch."""
     return format.open()

@@ -1,4 +1,4 @@
-"""A batch of a log in the driver: written by Spark's workers, again and again until the store has all of it."""
+"""The driver's side of a batch: runs it on Spark's workers, and retries until all of it is stored."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 
 from sinks.errors import BatchFailedError, PositionLostError, SinkError, SinkStoppedError
-from sinks.outcomes import OUTCOME_SCHEMA, Outcome, Trouble, decode_outcome
+from sinks.outcomes import OUTCOME_SCHEMA, Outcome, WriteFailure, decode_outcome
 from sinks.progress import Progress
-from sinks.waiting import PAUSE_SECONDS, patiently
+from sinks.waiting import PAUSE_SECONDS, retry_until_available
 
 Work = Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
-"""What a worker does with the rows of the Kafka partitions that came to it; gives an outcome of each, as Arrow rows."""
+"""A `mapInArrow` function: takes a task's rows and yields one outcome per Kafka partition."""
 
 _PYTHON_ERROR = re.compile(r"[\w.]+(Error|Exception)(: |$)")
 
@@ -27,18 +27,18 @@ _log = logging.getLogger(__name__)
 
 @dataclass
 class BatchWriter:
-    """What `foreachBatch` calls: one object for the life of one query."""
+    """The `foreachBatch` callback; one instance per query."""
 
     reach: Callable[[], object]
-    """Asks the store something; raises StoreUnavailableError while it does not answer."""
+    """Probes the store; raises StoreUnavailableError while it is unavailable."""
     work: Callable[[dict[int, int | None]], Work]
-    """Makes the workers' function, which Spark sends to them, of what is known."""
+    """Builds the workers' function from the known positions."""
     known: dict[int, int | None]
-    """Where each partition stands in the store, as far as the driver has heard."""
+    """The driver's last known position of each partition."""
     progress: Progress
     stopping: threading.Event
     failure: SinkError | None = None
-    """What the query was ended for; Spark itself passes on exceptions as text only."""
+    """The error that ended the query; Spark propagates exceptions only as text."""
     drain: Callable[[], Generator[Work, None, None]] | None = None
     """For a batch that a full store has refused: frees memory before each further attempt, and yields its work."""
 
@@ -46,12 +46,12 @@ class BatchWriter:
         """Write a batch; returns when all of it is in the store.
 
         Raises:
-            PositionLostError: The store has fallen back behind the batch.
+            PositionLostError: The stored position moved back.
             BatchFailedError: Spark could not run it.
-            SinkStoppedError: The sink is to stop.
+            SinkStoppedError: The sink is stopping.
         """
         if self.stopping.is_set():
-            raise SinkStoppedError("the sink is to stop")
+            raise SinkStoppedError("the sink is stopping")
         try:
             self.progress.batches += 1
             self._write(batch)
@@ -60,14 +60,14 @@ class BatchWriter:
             self.failure = error
             raise
         except Exception as error:
-            # In few words: Spark takes an exception's text apart by a regular expression, which overflows the stack
-            # of the query's thread when the text is a long Java stack trace.
+            # Keep it short: Spark parses the message with a regular expression, which overflows the query thread's
+            # stack on a long Java stack trace.
             self.failure = BatchFailedError(last_cause(str(error)))
             raise self.failure from None
 
     def _write(self, batch: DataFrame) -> None:
         while troubles := self._attempt(batch, self.work(dict(self.known))):
-            if Trouble.STORE_FULL in troubles and self.drain is not None:
+            if WriteFailure.STORE_FULL in troubles and self.drain is not None:
                 with closing(self.drain()) as attempts:
                     while self._attempt(batch, next(attempts)):
                         self._pause()
@@ -76,11 +76,11 @@ class BatchWriter:
 
     def _pause(self) -> None:
         self.stopping.wait(PAUSE_SECONDS)
-        patiently(self.reach, self.stopping)
+        retry_until_available(self.reach, self.stopping)
 
-    def _attempt(self, batch: DataFrame, work: Work) -> set[Trouble]:
-        # Partitions stay whole and in order: there is no exchange. More tasks than slots would only queue, and a task's
-        # start in Python costs more than a quiet batch. Nothing but outcomes comes to the driver.
+    def _attempt(self, batch: DataFrame, work: Work) -> set[WriteFailure]:
+        # Coalescing does not shuffle, so partitions stay whole and ordered. More tasks than slots would only queue, and
+        # starting a Python task costs more than a small batch. Only outcomes are collected.
         batch = batch.coalesce(batch.sparkSession.sparkContext.defaultParallelism)
         self.progress.writing_since = self.progress.clock()
         try:
@@ -90,16 +90,16 @@ class BatchWriter:
         outcomes = [decode_outcome(row.asDict()) for row in rows]
         for outcome in outcomes:
             self.progress.add(outcome.counters)
-            self._learn(outcome)
+            self._apply_outcome(outcome)
         return {outcome.trouble for outcome in outcomes if outcome.trouble}
 
-    def _learn(self, outcome: Outcome) -> None:
-        if outcome.trouble is Trouble.POSITION_LOST:
+    def _apply_outcome(self, outcome: Outcome) -> None:
+        if outcome.trouble is WriteFailure.POSITION_LOST:
             raise PositionLostError(outcome.reason)
         self.known[outcome.partition] = outcome.next_offset
         if outcome.trouble:
-            _log.warning("%s; the batch is written again", outcome.reason)
-            if outcome.trouble is not Trouble.STALE:
+            _log.warning("%s; retrying the batch", outcome.reason)
+            if outcome.trouble is not WriteFailure.STALE:
                 self.progress.fail(outcome.reason or outcome.trouble)
 
 
@@ -114,6 +114,6 @@ def last_cause(text: str) -> str:
     ]
     if python:
         return python[-1][:300]
-    # py4j says first which call it was, and what Java threw after a colon.
+    # Py4J prints the failed call, then the Java exception on a line that starts with a colon.
     causes = [line for line in lines if line.startswith(("Caused by:", ": "))]
     return (causes[-1].removeprefix(": ") if causes else lines[0] if lines else "no reason given")[:300]

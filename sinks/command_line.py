@@ -1,4 +1,4 @@
-"""What the command lines of all sinks have in common."""
+"""Command-line options shared by all sinks."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from kafkaio.arguments import add_kafka_options
 from telemetry.settings import add_telemetry_options
 
 AVAILABLE_NOW = "available-now"
-"""The trigger that reads what is there, then ends."""
+"""The trigger that processes the available records, then exits."""
 
 
 def sink_parser(program: str, description: str, interval_ms: int | None = None) -> argparse.ArgumentParser:
-    """The options that every sink has; `interval_ms`: what it is by default, None where there is no such option."""
+    """A parser with the common options. `interval_ms` is the default of `--interval-ms`; None omits that option."""
     parser = argparse.ArgumentParser(prog=program, description=description)
     add_kafka_options(parser)
     parser.add_argument(
         "--trigger",
         choices=("microbatch", AVAILABLE_NOW),
         default="microbatch",
-        help="microbatch: run on; available-now: what is there, then end",
+        help="microbatch: run continuously; available-now: process the available records, then exit",
     )
     if interval_ms is not None:
         parser.add_argument(
-            "--interval-ms", type=int, default=interval_ms, metavar="N", help="how long a batch gathers"
+            "--interval-ms", type=int, default=interval_ms, metavar="N", help="interval between batches"
         )
-    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="of all Kafka topics")
+    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="prefix of all Kafka topics")
     add_telemetry_options(parser)
     return parser
 
@@ -35,14 +35,14 @@ def sink_parser(program: str, description: str, interval_ms: int | None = None) 
 def check_positive(
     parser: argparse.ArgumentParser, given: argparse.Namespace, *names: str, lowest: int = 1
 ) -> None:
-    """End the process with a sentence where a number is too low."""
+    """Exit with a usage error if any named option is below `lowest`."""
     for name in names:
         if getattr(given, name) < lowest:
-            parser.error(f"--{name.replace('_', '-')}: write a number from {lowest} up")
+            parser.error(f"--{name.replace('_', '-')} must be at least {lowest}")
 
 
 def named_topics(parser: argparse.ArgumentParser, given: argparse.Namespace) -> KafkaTopics:
-    """The Kafka topics under the prefix that was given; ends the process with a sentence where it is none."""
+    """The Kafka topics for `--topic-prefix`; exits with a usage error if it is invalid."""
     try:
         return KafkaTopics(given.topic_prefix)
     except ContractError as error:

@@ -1,8 +1,6 @@
 """The process that Spark forks the sinks' Python workers from (spark.python.daemon.module).
 
-It has loaded what folding and appending need. So a worker is ready as soon as it is forked, and all workers share that
-memory, whichever sink they work for.
-
+It preloads the sinks' modules, so workers start immediately and share that memory.
 No thread may run before the fork: these imports start none.
 """
 

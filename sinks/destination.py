@@ -1,4 +1,4 @@
-"""What a sink's supervisor asks of where the sink writes, be it a store, a database or a folder of files."""
+"""The supervisor's interface to a sink's destination: a session store, database or archive."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from sinks.progress import Progress
 
 
 class Writer(Protocol):
-    """What `foreachBatch` calls: one object for the life of one query."""
+    """The `foreachBatch` callback; one instance per query."""
 
     known: dict[int, int | None]
-    """Where each Kafka partition stands in the destination, as far as the driver has heard; None: nothing is there."""
+    """The driver's last known position of each Kafka partition; None if nothing is stored."""
     failure: SinkError | None
-    """What the query was ended for; Spark itself passes on exceptions as text only."""
+    """The error that ended the query; Spark propagates exceptions only as text."""
 
     def __call__(self, batch: DataFrame, batch_id: int, /) -> None:
-        """Write a batch; returns when all of it is there."""
+        """Write a batch; returns once all of it is stored."""
         ...
 
 
 class Destination(Protocol):
-    """An open destination. Its positions are the authority: each moves together with what it stands for."""
+    """An open destination. Its positions are authoritative, since they are committed with the data."""
 
     remedy: str
-    """What to do where Kafka has less of the log than the destination, as the end of a sentence."""
+    """The advice that ends the error message when the destination is ahead of Kafka."""
 
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """The next offset of each partition; None where nothing of it is there.
+        """The next offset of each partition; None if nothing is stored for it.
 
         Raises:
-            StoreUnavailableError: It does not answer.
+            StoreUnavailableError: The store is unavailable.
         """
         ...
 
@@ -49,18 +49,18 @@ class Destination(Protocol):
         """Why it can lose or reject records although it responds, with the remedy; None if nothing is wrong.
 
         Raises:
-            StoreUnavailableError: It does not answer.
+            StoreUnavailableError: The store is unavailable.
         """
         ...
 
     def tidy(self) -> None:
-        """Remove what is past its time, or put small things together; called now and then.
+        """Delete expired data or compact files; called periodically.
 
         Raises:
-            StoreUnavailableError: It does not answer.
+            StoreUnavailableError: The store is unavailable.
         """
         ...
 
     def close(self) -> None:
-        """Let go of it."""
+        """Release its resources."""
         ...

@@ -1,54 +1,56 @@
-"""Errors of the sinks.
+"""Sink errors.
 
 SinkError
-├── LogUnavailableError   Kafka does not answer, or the log is missing there
-├── StoreAheadError       the store has more of the log than Kafka
-├── PositionLostError     the store has fallen back; the log is to be read again from where it stands
+├── LogUnavailableError   Kafka is unavailable, or the topic is missing
+├── StoreAheadError       the store's position is beyond the end of the topic
+├── PositionLostError     the store's position moved back; replay from there
 ├── BatchFailedError      Spark could not run a batch
-├── DeltaMissingError     Spark has no Delta Lake, and the archive is to be a table of it
-├── ForeignTableError     the archive is to be a table that somebody else has made
-├── SinkStoppedError      the sink was told to stop before a batch was in the store
-└── SinkFailedError       the query failed again and again
+├── DeltaMissingError     the archive format is Delta, but Spark lacks its jars
+├── ForeignTableError     the Delta table was not created by the archive sink
+├── SinkStoppedError      shutdown interrupted a batch
+└── SinkFailedError       the query failed repeatedly
 """
 
 
 class SinkError(Exception):
-    """The sink cannot go on as it is; the message is one sentence."""
+    """Base class of sink errors; the message is one sentence."""
 
 
 class LogUnavailableError(SinkError):
-    """Kafka does not answer, or has no such topic. Trying again later is right."""
+    """Kafka is unavailable, or the topic is missing; retry later."""
 
 
 class StoreAheadError(SinkError):
-    """The store has more of the log than Kafka: it belongs to another Kafka, or Kafka has lost records."""
+    """The store is ahead of Kafka: it belongs to another cluster, or Kafka has lost records."""
 
 
 class PositionLostError(SinkError):
-    """The store has fallen back behind what it confirmed: emptied, restored from a copy, or its machine crashed."""
+    """The store lost committed writes: it was emptied, restored from a backup, or its machine crashed."""
 
 
 class BatchFailedError(SinkError):
-    """Spark could not run a batch; nothing of it is lost."""
+    """Spark could not run a batch; no data is lost."""
 
 
 class DeltaMissingError(SinkError):
-    """Spark has no Delta Lake; the argument is the package that brings it."""
+    """Spark lacks Delta Lake; `package` is the Maven coordinate that provides it."""
 
     def __init__(self, package: str) -> None:
-        super().__init__(f"Spark has no Delta Lake: give spark-submit {package} among its --packages")
+        super().__init__(f"Delta Lake is not installed: add {package} to spark-submit --packages")
 
 
 class ForeignTableError(SinkError):
-    """A table of Delta Lake of which no commit tells how far it has Kafka; the argument is its place."""
+    """No commit of the Delta table has Kafka offsets."""
 
-    def __init__(self, place: str) -> None:
-        super().__init__(f"{place} is a table that no archive has made: give the archive a folder of its own")
+    def __init__(self, location: str) -> None:
+        super().__init__(
+            f"{location} is a Delta table that the archive sink did not create: use another directory"
+        )
 
 
 class SinkStoppedError(SinkError):
-    """The sink was told to stop; what is not in the store yet, the next one takes from the log."""
+    """The sink is stopping; the next run reads unwritten records from the log."""
 
 
 class SinkFailedError(SinkError):
-    """The query failed again and again; what Spark said last is part of the message."""
+    """The query failed repeatedly; the message includes Spark's last error."""

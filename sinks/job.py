@@ -1,7 +1,7 @@
-"""The sink job: `tbmq.msg.persisted` minus acknowledgements, into the store, as a Spark micro-batch query.
+"""The session sink: stores the unacknowledged messages of `tbmq.msg.persisted`, as a Spark micro-batch query.
 
-Run it with spark-submit, or as `python -m sinks.job`; spark-defaults.conf has settings that it needs too. It prints
-`SINK STARTED` when the query runs; SIGTERM ends it in order. Its place in the log is in the store alone.
+Run it with spark-submit or `python -m sinks.job`; it needs the settings in spark-defaults.conf. It prints
+`SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the store.
 """
 
 from __future__ import annotations
@@ -33,16 +33,16 @@ __all__ = ["STARTED", "Settings", "main", "parse_arguments", "persisted_sink", "
 
 URL_VARIABLE = "SLUICEMQ_STORE"
 DEFAULT_INTERVAL_MS = 3_000
-"""How long a batch gathers. A message costs the store something only when its acknowledgement comes in another batch,
-and a batch costs Spark half a second of CPU whatever is in it: the longer, the less of both. Nobody waits for the sink;
-the bound is how much of the log a coordinator reads at a reconnect."""
+"""Longer is cheaper: a message acknowledged within its batch is never stored, and each batch costs Spark half a second
+of CPU. Delivery does not wait for the sink, but a coordinator must read the unstored log tail at each reconnect.
+"""
 
 DEFAULT_TOPICS = KafkaTopics()
 
 
 @dataclass(frozen=True)
 class Settings:
-    """What the command line says."""
+    """The parsed command line."""
 
     kafka: Kafka
     store: StoreSettings
@@ -53,20 +53,22 @@ class Settings:
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
-    """Read the command line."""
-    parser = sink_parser("sinks.job", "Store what persistent clients are owed.", DEFAULT_INTERVAL_MS)
+    """Parse the command line."""
+    parser = sink_parser(
+        "sinks.job", "Store the queued messages of persistent sessions.", DEFAULT_INTERVAL_MS
+    )
     parser.add_argument(
         "--store",
         metavar="URL",
         help="redis://, rediss://, redis+sentinel://, redis+cluster://, sqlite:/// or postgresql+psycopg://; "
-        "or SLUICEMQ_STORE in the environment, which no list of processes shows",
+        "or set SLUICEMQ_STORE to keep passwords out of the process list",
     )
     parser.add_argument(
         "--limit",
         type=int,
         default=DEFAULT_LIMITS.messages,
         metavar="N",
-        help="messages kept for one client; above it the oldest go",
+        help="maximum queued messages per client; the oldest are dropped first",
     )
     parser.add_argument(
         "--ttl-seconds",
@@ -77,7 +79,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     )
     given = parse_configured(parser, arguments, "sink")
     if not given.store:
-        parser.error("--store: name the store, or set SLUICEMQ_STORE")
+        parser.error("no store configured: pass --store or set SLUICEMQ_STORE")
     check_positive(parser, given, "limit", "ttl_seconds", "interval_ms")
     topics = named_topics(parser, given)
     store = StoreSettings(given.store, topics.prefix, Limits(given.limit, given.ttl_seconds))
@@ -86,14 +88,14 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
 
 
 def start_query(spark: SparkSession, settings: Settings, writer: Writer, checkpoint: str) -> StreamingQuery:
-    """Start a query from where the writer's store stands."""
+    """Start a query from the store's positions."""
     records = stream_log(spark, settings.kafka, settings.topics.persisted, writer.known).select(*COLUMNS)
     stream = records.writeStream.foreachBatch(writer)
     return start_triggered(stream, settings.trigger, settings.interval_ms, checkpoint)
 
 
 def persisted_sink(settings: Settings) -> Sink:
-    """The sink."""
+    """Define the session sink."""
 
     def supervised(spark: SparkSession, started: Callable[[], None]) -> Supervisor:
         return Supervisor(

@@ -1,4 +1,4 @@
-"""A log as its sink reads it: where it ends, and the stream from given positions."""
+"""A sink's Kafka source: end offsets, and a stream from given positions."""
 
 from __future__ import annotations
 
@@ -15,46 +15,47 @@ from kafkaio.spark_timeouts import failover_options
 from sinks.errors import LogUnavailableError, StoreAheadError
 
 OFFSETS_PER_BATCH = 200_000
-"""A batch's bound, so that a backlog drains in steps. Large, since what is acknowledged within a batch costs nothing;
-no memory depends on it."""
-SECONDS_TO_ANSWER = 10.0
+"""Maximum batch size, so that a backlog drains in steps. Large, since messages acknowledged within a batch are never
+stored; it does not affect memory.
+"""
+METADATA_TIMEOUT_SECONDS = 10.0
 """How long Kafka may take for a metadata request."""
-EMPTY_IT = "empty it, and it is rebuilt from the log"
-"""What to do with a store that is a function of the log."""
-_EARLIEST = -2  # Spark's number for it
+REBUILD_REMEDY = "empty the store to rebuild it from the log"
+"""The remedy for a store that can be rebuilt from the log."""
+_EARLIEST = -2  # Spark's sentinel for the earliest offset
 
 
 def log_ends(bootstrap: Kafka, topic: str) -> dict[int, int]:
     """Each partition's end offset.
 
     Raises:
-        LogUnavailableError: Kafka does not answer, or there is no such topic.
+        LogUnavailableError: Kafka is unavailable, or the topic is missing.
     """
     try:
-        with Offsets(bootstrap, committed=False, timeout=SECONDS_TO_ANSWER) as offsets:
+        with Offsets(bootstrap, committed=False, timeout=METADATA_TIMEOUT_SECONDS) as offsets:
             return offsets.ends(topic)
     except KafkaException as error:
         if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
             raise LogUnavailableError(
                 f"Kafka topic {topic} is missing: create it with `sluicemq topics`"
             ) from None
-        raise LogUnavailableError(f"Kafka at {bootstrap} does not answer: {error.args[0].str()}") from None
+        raise LogUnavailableError(f"Kafka at {bootstrap} is unavailable: {error.args[0].str()}") from None
 
 
 def check_ends(
-    positions: Mapping[int, int | None], ends: Mapping[int, int], topic: str, remedy: str = EMPTY_IT
+    positions: Mapping[int, int | None], ends: Mapping[int, int], topic: str, remedy: str = REBUILD_REMEDY
 ) -> None:
-    """Check that Kafka has all that the store has; `remedy` ends the sentence that says what to do if not.
+    """Check that no stored position is beyond its partition's end; `remedy` ends the error message.
 
     Raises:
-        StoreAheadError: It has not. Its next records would look as if the store had them already.
+        StoreAheadError: The store is ahead, so new records would be skipped as already stored.
     """
     for partition, next_offset in positions.items():
         end = ends.get(partition, 0)
         if next_offset is not None and next_offset > end:
             raise StoreAheadError(
-                f"the store has partition {partition} of {topic} up to {next_offset}, but it ends at {end}: this store"
-                f" belongs to another Kafka, or Kafka has lost records; {remedy}"
+                f"the store is at offset {next_offset} of {topic} partition {partition}, which ends at {end}: the store"
+                f" belongs to another Kafka cluster, or Kafka has lost records; {remedy}"
             )
 
 
@@ -65,14 +66,14 @@ def stream_log(
     positions: Mapping[int, int | None],
     offsets_per_batch: int = OFFSETS_PER_BATCH,
 ) -> DataFrame:
-    """A log as a stream, with all that Kafka tells of a record; in offset order within a partition.
+    """Stream a topic with all Kafka source columns, in offset order within each partition.
 
     Args:
         spark: The session.
-        bootstrap: The cluster. Its credentials reach the executors as options of the source.
-        topic: The log.
-        positions: Where to begin in each of its partitions; None: at its beginning.
-        offsets_per_batch: A batch's bound.
+        bootstrap: The cluster. Its credentials reach the executors as source options.
+        topic: The Kafka topic.
+        positions: The start offset of each partition; None for the earliest.
+        offsets_per_batch: Maximum batch size.
     """
     begins = {
         partition: _EARLIEST if next_offset is None else next_offset
@@ -86,11 +87,11 @@ def stream_log(
         "kafka.default.api.timeout.ms": str(3 * resolve(bootstrap).timeout_ms),
         "subscribe": topic,
         "includeHeaders": "true",
-        # The store's positions are the authority; the query's own checkpoint is thrown away.
+        # The store's positions are authoritative; the query's checkpoint is discarded.
         "startingOffsets": json.dumps({topic: begins}),
-        # Some of those who write do it in transactions; what was aborted never happened.
+        # Some producers are transactional; skip aborted records.
         "kafka.isolation.level": "read_committed",
-        # What retention has removed is past its time to live; a sink that stands still would lose the rest as well.
+        # Records removed by retention have expired anyway, and a stopped sink would lose the rest too.
         "failOnDataLoss": "false",
         "maxOffsetsPerTrigger": str(offsets_per_batch),
     }

@@ -1,4 +1,4 @@
-"""What a sink tells operators of itself: what its batches came to, how far it is behind, and what is wrong."""
+"""Sink metrics and health checks."""
 
 from __future__ import annotations
 
@@ -20,41 +20,41 @@ from telemetry.health import Failure
 
 PREFIX = "sluicemq_sink_"
 BEHIND_SECONDS = 60.0
-"""A record may be in Kafka for so long, and two batches more, before the sink counts as behind."""
+"""A sink is lagging once an unstored record is older than this plus two batch intervals."""
 _COUNTERS = {
     "records": "Records read.",
-    "messages": "Messages among them.",
-    "repeats": "Messages that the router had written before.",
-    "unreadable": "Records passed over as unreadable.",
-    "stored": "Rows written: messages, or what gateways have counted.",
-    "deleted": "Stored messages deleted since they are acknowledged.",
-    "dropped": "The oldest messages of clients that have too many.",
-    "operations": "Commands or statements that the store was given.",
+    "messages": "Records that contained a message.",
+    "repeats": "Duplicate messages skipped.",
+    "unreadable": "Malformed records skipped.",
+    "stored": "Rows written: messages or gateway statistics.",
+    "deleted": "Stored messages deleted after acknowledgement.",
+    "dropped": "Messages dropped by the per-client queue limit.",
+    "operations": "Commands or statements sent to the store.",
 }
 
 
 class SinkCollector(Collector):
-    """Counters of all batches of the sinks of a process."""
+    """Exports the counters and lag of every sink in the process."""
 
     def __init__(self, sinks: Mapping[str, tuple[Supervisor, StoreCheck]]) -> None:
         """`sinks`: by name."""
         self._sinks = sinks
 
     def describe(self) -> Iterable[Metric]:
-        """Nothing is asked for the sake of names."""
+        """Return nothing, so that registration does not call `collect`."""
         return []
 
     def collect(self) -> Iterator[Metric]:
         """See `Collector`."""
         for name, help in _COUNTERS.items():
             yield self._counters(name, help, lambda one, name=name: asdict(one.progress.total)[name])  # type: ignore[misc]
-        yield self._counters("batches", "Batches begun.", lambda one: one.progress.all_batches)
+        yield self._counters("batches", "Batches started.", lambda one: one.progress.all_batches)
         yield self._counters(
             "query_restarts", "Queries started after the first one.", lambda one: one.restarts
         )
         lag = GaugeMetricFamily(
             PREFIX + "lag_records",
-            "Offsets between where the destination stands and the end of the partition, when last checked.",
+            "Partition end offset minus the stored offset, as of the last check.",
             labels=["sink", "partition"],
         )
         for sink, (_, check) in self._sinks.items():
@@ -83,44 +83,44 @@ class QueryCheck:
         with contextlib.suppress(Py4JError, ConnectionError, EOFError):
             if query is not None and query.isActive:
                 return None
-        return Failure("no query runs: what is in Kafka waits there")
+        return Failure("no query is running; records remain in Kafka")
 
 
 class StoreCheck:
-    """Whether the destination answers, and has what is in Kafka."""
+    """Whether the destination is available and keeps up with Kafka."""
 
     def __init__(self, supervisor: Supervisor, behind_seconds: float) -> None:
-        """Nothing is asked yet; `behind_seconds` is how old a record may be that the destination lacks."""
+        """`behind_seconds` is the maximum age of an unstored record. Does no I/O."""
         self._supervisor = supervisor
         self._behind_seconds = behind_seconds
         self._began_at = time.time()
         self._log: LogLag | None = None
         self.lag: Mapping[int, int] = {}
-        """By partition, how many offsets it was behind when that was checked last."""
+        """Lag in offsets per partition, as of the last check."""
 
     def __call__(self) -> Failure | None:
         """See `telemetry.health.Check`."""
         supervisor = self._supervisor
         if (destination := supervisor.destination) is None:
-            return Failure("the destination has not answered yet", self._began_at)
+            return Failure("the destination is not connected yet", self._began_at)
         if self._log is None:
             self._log = LogLag(supervisor.kafka, supervisor.topic)
         try:
             partitions = self._log.partitions()
-            stands = destination.positions(range(partitions))
+            stored = destination.positions(range(partitions))
             ends = self._log.ends(partitions)
             self.lag = {
-                partition: max(0, end - (stands.get(partition) or 0)) for partition, end in ends.items()
+                partition: max(0, end - (stored.get(partition) or 0)) for partition, end in ends.items()
             }
-            behind = {partition: stands.get(partition) for partition, lag in self.lag.items() if lag}
+            behind = {partition: stored.get(partition) for partition, lag in self.lag.items() if lag}
             before_ms = round((time.time() - self._behind_seconds) * 1_000)
             oldest = self._log.oldest_missing(behind, before_ms) if behind else None
             if problem := destination.problem():
                 return Failure(problem)
         except StoreUnavailableError as error:
-            return Failure(f"the destination does not answer: {error}")
+            return Failure(f"the destination is unavailable: {error}")
         except KafkaException as error:
-            return Failure(f"Kafka does not answer: {error.args[0].str()}")
+            return Failure(f"Kafka is unavailable: {error.args[0].str()}")
         if oldest is None:
             return None
         return Failure(
@@ -129,7 +129,7 @@ class StoreCheck:
 
 
 def last_progress(supervisor: Supervisor) -> dict[str, Any] | None:
-    """Of the running query; None where there is none, or its JVM is gone."""
+    """The query's latest progress report; None if there is none or the JVM has exited."""
     query = supervisor.query
     with contextlib.suppress(Py4JError, ConnectionError, EOFError):
         found: Any = query.lastProgress if query is not None else None

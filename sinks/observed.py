@@ -1,4 +1,4 @@
-"""Sinks under observation: their metrics and health over HTTP, from the driver."""
+"""Serves the sinks' metrics and health over HTTP from the driver."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Watched:
     name: str
     supervisor: Supervisor
     interval_ms: int
-    """How long a batch gathers."""
+    """The batch interval."""
 
     @cached_property
     def store(self) -> StoreCheck:
@@ -39,23 +39,23 @@ class Watched:
         return {"query": Asked(QueryCheck(self.supervisor), fresh=0), "store": Asked(self.store, fresh=fresh)}
 
     def last_progress(self) -> dict[str, Any] | None:
-        """Of its running query."""
+        """The query's latest progress report."""
         return last_progress(self.supervisor)
 
 
 def observed(
     name: str, sinks: Sequence[Watched], address: Address | None, live: Mapping[str, Check] | None = None
 ) -> AbstractContextManager[None]:
-    """Serve metrics and health while the block runs, where there is an address.
+    """Serve metrics and health while the block runs.
 
     Args:
-        name: The process's.
-        sinks: Its sinks. Where there are several, the checks' names tell which one's they are.
-        address: Where to listen.
+        name: The process name.
+        sinks: Its sinks. With several, check names end in the sink's name.
+        address: The listen address; None disables the server.
         live: The liveness checks.
 
     Raises:
-        OSError: It can't be listened on; it stands in `filename`.
+        OSError: Binding failed; `filename` holds the address.
     """
     checks: dict[str, Check] = {}
     stores: dict[str, tuple[Supervisor, StoreCheck]] = {}

@@ -1,4 +1,4 @@
-"""What folding one Kafka partition of a batch tells the driver: an Arrow row, as that is how Spark's workers answer."""
+"""The result of writing one Kafka partition of a batch, which a worker returns to the driver as an Arrow row."""
 
 from __future__ import annotations
 
@@ -9,64 +9,64 @@ from typing import Any
 import pyarrow as pa  # type: ignore[import-untyped]
 
 
-class Trouble(StrEnum):
-    """Why a partition was not folded to its end."""
+class WriteFailure(StrEnum):
+    """Why a partition was not written completely."""
 
-    STORE_AWAY = "store away"
-    """The store does not answer: wait for it, then try again."""
+    STORE_UNAVAILABLE = "store unavailable"
+    """Wait for the store, then retry."""
     STORE_FULL = "store full"
     """The store has no memory left: free some, then try again."""
     STALE = "stale"
     """Another sink has written meanwhile: try again."""
     POSITION_LOST = "position lost"
-    """The store has fallen back: start anew from where it stands."""
+    """The stored position moved back: restart the query from there."""
 
 
 @dataclass(slots=True)
 class Counters:
-    """What folding has come to; sums over chunks, partitions and batches."""
+    """Counts summed over chunks, partitions and batches."""
 
     records: int = 0
-    """Records taken."""
+    """Records read."""
     messages: int = 0
     """Messages among them."""
     repeats: int = 0
-    """Messages that the router had written before."""
+    """Duplicate messages from the router."""
     unreadable: int = 0
-    """Records that are neither message nor event, passed over."""
+    """Malformed records skipped."""
     stored: int = 0
-    """Messages that nobody had acknowledged within the same batch: all that the store is burdened with."""
+    """Rows written. The session sink omits messages acknowledged within the same batch."""
     deleted: int = 0
-    """Stored messages that are acknowledged by now, or received (QoS 2)."""
+    """Stored messages deleted after an acknowledgement or PUBREC."""
     dropped: int = 0
-    """The oldest messages of clients that have too many."""
+    """Messages dropped by the per-client limit."""
     operations: int = 0
-    """Commands or statements of the store, among them two a partition and batch that read and write its position."""
+    """Store commands or statements, including two per partition and batch to read and write the position."""
 
     def add(self, other: Counters) -> None:
-        """Sum up."""
+        """Add `other` in place."""
         for each in fields(Counters):
             setattr(self, each.name, getattr(self, each.name) + getattr(other, each.name))
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How far one partition is in the store, and what that took."""
+    """A partition's stored position and counters after a write attempt."""
 
     partition: int
     next_offset: int | None
-    """The store has everything before it; None: the store is not known to have anything."""
+    """Everything before this offset is stored; None if no position is known."""
     counters: Counters
-    trouble: Trouble | None = None
+    trouble: WriteFailure | None = None
     reason: str | None = None
-    """What is wrong, in words."""
+    """The error message."""
 
 
 _COUNTERS = [each.name for each in fields(Counters)]
 OUTCOME_SCHEMA = "partition INT, next_offset LONG, trouble STRING, reason STRING, " + ", ".join(
     f"{name} LONG" for name in _COUNTERS
 )
-"""The same as Spark's DDL."""
+"""The outcome row's schema as Spark DDL."""
 _ARROW = pa.schema(
     [
         ("partition", pa.int32()),
@@ -97,6 +97,6 @@ def decode_outcome(row: dict[str, Any]) -> Outcome:
         row["partition"],
         row["next_offset"],
         Counters(**{name: row[name] for name in _COUNTERS}),
-        None if trouble is None else Trouble(trouble),
+        None if trouble is None else WriteFailure(trouble),
         row["reason"],
     )

@@ -1,4 +1,4 @@
-"""Rows of a batch by their Kafka partition, as Spark's workers get them."""
+"""Reads the Arrow batches that Spark passes to Python workers."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 
 def runs(rows: pa.RecordBatch) -> Iterator[tuple[int, pa.RecordBatch]]:
-    """Rows cut where the Kafka partition changes."""
+    """Split rows into consecutive runs of one Kafka partition."""
     encoded = pc.run_end_encode(rows.column("partition"))
     begin = 0
     for partition, end in zip(encoded.values.to_pylist(), encoded.run_ends.to_pylist(), strict=True):
@@ -18,21 +18,19 @@ def runs(rows: pa.RecordBatch) -> Iterator[tuple[int, pa.RecordBatch]]:
         begin = end
 
 
-def is_behind(stands: int | None, known: int | None) -> bool:
-    """Whether a store has less of a partition than it had."""
-    return known is not None and (stands is None or stands < known)
+def is_behind(stored: int | None, known: int | None) -> bool:
+    """Whether the stored position is behind the last known one."""
+    return known is not None and (stored is None or stored < known)
 
 
 def header_lists(rows: pa.RecordBatch) -> Iterator[list[tuple[str, bytes | None]]]:
     """Each row's headers.
 
-    Column by column, not row by row: a dictionary for each of a message's ten headers would take most of a sink's time.
+    Converted by column: building a dictionary for each of a message's ten headers would dominate the sink's CPU time.
     """
     headers = rows.column("headers")
     first = headers.offsets.to_pylist()
-    pairs = (
-        headers.values
-    )  # Not `flatten()`, which leaves out what null lists may cover; the offsets would not fit.
+    pairs = headers.values  # `flatten()` omits values under null lists, which would misalign the offsets.
     names = pairs.field("key").to_pylist()
     values = pairs.field("value").to_pylist()
     for begin, end in itertools.pairwise(first):

@@ -1,4 +1,4 @@
-"""What the sink has done, as one log line at a rate that a person can read."""
+"""Tracks a sink's progress and logs a periodic summary."""
 
 from __future__ import annotations
 
@@ -10,31 +10,31 @@ from dataclasses import dataclass, field
 from sinks.outcomes import Counters
 from telemetry.health import Failure
 
-TELL_SECONDS = 10.0
-"""At most one line in so long, and none while nothing happens."""
+LOG_INTERVAL_SECONDS = 10.0
+"""Minimum interval between summaries; an idle sink logs none."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass
 class Progress:
-    """Counters of all batches; those since the last line are what the next one tells."""
+    """Batch counters, both cumulative and since the last summary."""
 
     clock: Callable[[], float] = time.monotonic
     total: Counters = field(default_factory=Counters)
     """Since the start."""
     batches: int = 0
-    """Since the last line."""
+    """Batches since the last summary."""
     failure: Failure | None = None
     """Why the sink is not writing. Only a complete batch clears it; a restarted query proves nothing."""
     writing_since: float | None = None
     """When Python workers began their current attempt at a batch, by `clock`."""
-    _told_batches: int = 0
+    _logged_batches: int = 0
     _fresh: Counters = field(default_factory=Counters)
-    _told_at: float | None = None
+    _logged_at: float | None = None
 
     def add(self, counters: Counters) -> None:
-        """Sum up one partition of a batch."""
+        """Add the counters of one partition of a batch."""
         self.total.add(counters)
         self._fresh.add(counters)
 
@@ -45,21 +45,21 @@ class Progress:
 
     @property
     def all_batches(self) -> int:
-        """Since the start."""
-        return self._told_batches + self.batches
+        """Batches since the start."""
+        return self._logged_batches + self.batches
 
-    def tell(self, now: bool = False) -> None:
-        """Log a line if it is time and there is something to say; `now`: do not wait for the time."""
+    def log_summary(self, now: bool = False) -> None:
+        """Log a summary if one is due and any batch has run; `now` ignores the interval."""
         fresh, at = self._fresh, self.clock()
-        if self._told_at is None:
-            self._told_at = at
-        if not self.batches or (not now and at - self._told_at < TELL_SECONDS):
+        if self._logged_at is None:
+            self._logged_at = at
+        if not self.batches or (not now and at - self._logged_at < LOG_INTERVAL_SECONDS):
             return
         _log.info(
             "%d batches in %.0f s: %d records, %d messages of which %d stored; %d deleted, %d dropped by the limit;"
-            " %d repeats, %d unreadable; %d store operations",
+            " %d duplicates, %d malformed; %d store operations",
             self.batches,
-            at - self._told_at,
+            at - self._logged_at,
             fresh.records,
             fresh.messages,
             fresh.stored,
@@ -69,5 +69,5 @@ class Progress:
             fresh.unreadable,
             fresh.operations,
         )
-        self._told_batches += self.batches
-        self.batches, self._fresh, self._told_at = 0, Counters(), at
+        self._logged_batches += self.batches
+        self.batches, self._fresh, self._logged_at = 0, Counters(), at

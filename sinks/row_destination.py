@@ -1,6 +1,6 @@
-"""A store in SQL that a log is appended to, as the supervisor sees it; what the sinks of this kind share.
+"""Shared code of the sinks that append a Kafka topic to an SQL store.
 
-Their jobs differ in what they read of which Kafka topic (a `RowFormat`), and in their columns.
+They differ only in their topic, columns and `RowFormat`.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class RowSink:
-    """One sink: a Kafka topic, what is stored of it, and when."""
+    """The definition of an SQL sink."""
 
     name: str
     kafka: Kafka
     topic: str
     format: RowFormat
     columns: Callable[[DataFrame], DataFrame]
-    """Records as Spark's Kafka source has them → what `format` reads, with `partition` and `offset`, and all rows."""
+    """Kafka source records → the input of `format`. Must keep `partition`, `offset` and every row."""
     keep_days: int
     trigger: str = "microbatch"
     interval_ms: int = 5_000
@@ -52,12 +52,12 @@ class RowSink:
     topics: KafkaTopics = field(default_factory=KafkaTopics)
 
     def sink(self) -> Sink:
-        """What is run."""
+        """Build the runnable sink."""
         source = Source(self.kafka, self.topics, self.topic, self.trigger)
         return Sink(self.name, PYTHON_WORKERS, self.supervised, self.interval_ms, source)
 
     def supervised(self, spark: SparkSession, started: Callable[[], None]) -> Supervisor:
-        """Its supervisor."""
+        """Create the sink's supervisor."""
         return Supervisor(
             start=lambda writer, checkpoint: self._start(spark, writer, checkpoint),
             started=started,
@@ -74,16 +74,16 @@ class RowSink:
 
 
 class RowDestination:
-    """See the protocol, `sinks.destination.Destination`."""
+    """Implements `sinks.destination.Destination`."""
 
-    remedy = "give each Kafka a database of its own"
+    remedy = "use a separate database for each Kafka cluster"
 
     def __init__(self, format: RowFormat, keep_days: int) -> None:
-        """Open the store; it keeps so many days.
+        """Open the store, with a retention of `keep_days`.
 
         Raises:
-            StoreUrlError: The URL does not name a store that there is.
-            StoreUnavailableError: It does not answer.
+            StoreUrlError: The URL is invalid or unsupported.
+            StoreUnavailableError: The store is unavailable.
         """
         self._format = format
         self._store = format.open()
@@ -106,9 +106,9 @@ class RowDestination:
         return self._store.misconfiguration()
 
     def tidy(self) -> None:
-        """Delete what is older than is kept."""
+        """Delete rows past their retention."""
         dropped = self._store.drop_older(int((time.time() - self._keep_days * _DAY_SECONDS) * 1_000))
-        _log.info("%d rows were older than %d days", dropped, self._keep_days)
+        _log.info("Deleted %d rows older than %d days", dropped, self._keep_days)
 
     def close(self) -> None:
         """See the protocol."""
@@ -127,30 +127,30 @@ def parse_row_sink(
     keep_days: int,
     arguments: Sequence[str] | None,
 ) -> argparse.Namespace:
-    """Read the command line of a sink of this kind; `topics` is what `--topic-prefix` names, `telemetry` its settings.
+    """Parse an SQL sink's command line; the result includes the resolved `kafka`, `topics` and `telemetry`.
 
     Args:
-        program: As users call it.
-        description: What it does.
-        table: Its table in the configuration file.
-        variable: The environment's variable in which the database may stand.
-        interval_ms: How long a batch gathers by default.
-        keep_days: Days after which rows are deleted by default.
-        arguments: The command line; None: this process's.
+        program: The program name in the usage text.
+        description: The description in the help text.
+        table: The sink's table in the configuration file.
+        variable: The environment variable for the database URL.
+        interval_ms: The default batch interval.
+        keep_days: The default retention.
+        arguments: The command line; None for `sys.argv`.
     """
     parser = sink_parser(program, description, interval_ms)
     parser.add_argument(
         "--database",
         metavar="URL",
-        help=f"sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DATABASE; or {variable} in the environment, "
-        "which no list of processes shows",
+        help=f"sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DATABASE; or set {variable} "
+        "to keep passwords out of the process list",
     )
     parser.add_argument(
         "--keep-days", type=int, default=keep_days, metavar="N", help="days after which rows are deleted"
     )
     given = parse_configured(parser, arguments, table, {"database": variable})
     if not given.database:
-        parser.error(f"--database: name the database, or set {variable}")
+        parser.error(f"no database configured: pass --database or set {variable}")
     check_positive(parser, given, "interval_ms", "keep_days")
     given.kafka = parsed_kafka(parser, given)
     given.topics = named_topics(parser, given)

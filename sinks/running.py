@@ -1,4 +1,4 @@
-"""Sinks as a process: its Spark session, its signals, and how it ends; one sink, or several as queries side by side."""
+"""Runs one or more sinks as a process: Spark session, signal handling and exit status."""
 
 from __future__ import annotations
 
@@ -34,21 +34,21 @@ from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
 
 STARTED = "SINK STARTED"
-"""The line on standard output that tells that the log is being written on, by all sinks of the process."""
+"""Printed to standard output once every sink's query is running."""
 
 SparkSettings = dict[str, str | int | float | bool | None]
-"""What differs from spark-defaults.conf, which has what the router needs."""
+"""Overrides of spark-defaults.conf, which is tuned for the router."""
 
 PYTHON_WORKERS: SparkSettings = {
     "spark.python.daemon.module": "sinks.daemon",
-    # A batch of rows on its way to a worker: records of some KiB need no more for speed, those of 3 MiB must fit.
+    # Arrow batch limits: larger batches do not speed up records of a few KiB, and a 3 MiB record must fit.
     "spark.sql.execution.arrow.maxRecordsPerBatch": "2000",
     "spark.sql.execution.arrow.maxBytesPerBatch": str(4 << 20),
 }
-"""For sinks whose work is that of Spark's Python workers."""
+"""Settings for sinks that use Spark's Python workers."""
 
 RETRY_SECONDS = 60.0
-"""After which a sink that has given up is tried again where it shares its process with others."""
+"""Delay before restarting a failed sink that shares its process with others."""
 
 _JVM_GONE = (Py4JError, ConnectionError, EOFError)
 _BAD_URL = "its store's URL is invalid, or the driver is not installed; see the sink's log"
@@ -71,16 +71,16 @@ class Source:
 
 @dataclass(frozen=True)
 class Sink:
-    """One sink, as its job describes it."""
+    """A runnable sink."""
 
     name: str
-    """The application's, for Spark, and in the log."""
+    """Used as the Spark application name and in logs."""
     settings: SparkSettings
-    """Spark's; sinks that share a process must not differ in one."""
+    """Must not conflict between sinks that share a process."""
     supervised: Callable[[SparkSession, Callable[[], None]], Supervisor]
-    """Makes the supervisor; its second argument is to be called when the first query runs."""
+    """Creates the supervisor, which calls the second argument once its first query runs."""
     interval_ms: int = 0
-    """How long a batch gathers."""
+    """The batch interval."""
     source: Source | None = None
     """Without it, the sink neither checks its access nor reports its status."""
 
@@ -88,8 +88,8 @@ class Sink:
 def start_triggered(
     stream: DataStreamWriter, trigger: str, interval_ms: int, checkpoint: str
 ) -> StreamingQuery:
-    """Start a query that has its batches' function."""
-    # As a URI: a cluster's default file system may be another than this machine's.
+    """Start a `foreachBatch` query with the given trigger and a local checkpoint."""
+    # Use a file URI, since the cluster's default file system may not be local.
     stream = stream.option("checkpointLocation", Path(checkpoint).absolute().as_uri())
     if trigger == AVAILABLE_NOW:
         return stream.trigger(availableNow=True).start()
@@ -97,10 +97,10 @@ def start_triggered(
 
 
 def run_sink(sink: Sink, telemetry: TelemetrySettings) -> int:
-    """Run one sink until it is told to stop, gives up, or all that was there is written (available-now).
+    """Run one sink until it is stopped, fails, or has caught up (available-now).
 
     Returns:
-        0, or 1 with one sentence on standard error.
+        0, or 1 after printing the cause to standard error.
     """
     return run_sinks(sink.name, [sink], telemetry, None)
 
@@ -111,26 +111,26 @@ def run_sinks(
     telemetry: TelemetrySettings,
     retry_seconds: float | None = RETRY_SECONDS,
 ) -> int:
-    """Run sinks side by side until they are told to stop, or all that was there is written (available-now).
+    """Run sinks concurrently until they are stopped or have caught up (available-now).
 
-    Each has a thread and a query of its own, and takes turns with the others at Spark's task slots.
+    Each has its own thread and query, and a fair share of Spark's task slots.
 
     Args:
-        name: The application's, for Spark.
-        sinks: What to run.
-        telemetry: How they tell of themselves.
-        retry_seconds: A sink that gives up is tried again after so long, unless all have; None: it is not.
+        name: The Spark application name.
+        sinks: The sinks to run.
+        telemetry: Logging and metrics settings.
+        retry_seconds: Delay before restarting a failed sink, unless all have failed; None disables restarts.
 
     Returns:
-        0, or 1 with a sentence for each sink that gave up on standard error.
+        0, or 1 after printing each sink's failure to standard error.
     """
     configure_logs(telemetry.log_format, telemetry.log_level, part="sink", sink=name)
     if len(sinks) > 1:
         for handler in logging.getLogger().handlers:
-            handler.addFilter(_tell_which)
-    # A database's migrations tell at length that there is nothing to do.
+            handler.addFilter(_add_sink_name)
+    # Alembic logs at INFO even when there is nothing to migrate.
     logging.getLogger("alembic").setLevel(logging.WARNING)
-    # The supervisor tells what a batch died of; py4j would show Python's stack as well.
+    # The supervisor logs batch failures; Py4J would add a Python traceback.
     logging.getLogger("py4j").setLevel(logging.CRITICAL)
     started = _Started(len(sinks))
     running = [_Running(sink, started, retry_seconds) for sink in sinks]
@@ -145,7 +145,7 @@ def run_sinks(
         if failure is None:
             failure = f"it crashed: {type(error).__name__}: {last_cause(str(error))}"
             raise
-        _say(sys.stderr, f"The sink has {'not started' if started.missing else 'stopped'}: {failure}")
+        _print_line(sys.stderr, f"The sink has {'not started' if started.missing else 'stopped'}: {failure}")
         return 1
     finally:
         with ThreadPoolExecutor() as pool:  # each may wait for Kafka
@@ -196,8 +196,8 @@ def _check_spark(spark: SparkSession) -> Failure | None:
     return Failure("the Spark context has stopped") if spark.sparkContext._jsc.sc().isStopped() else None
 
 
-def _tell_which(record: logging.LogRecord) -> bool:
-    """Have a line say which sink it is about: each has a thread of its name."""
+def _add_sink_name(record: logging.LogRecord) -> bool:
+    """Prefix the logger name with the sink's name, taken from its thread."""
     if record.threadName and record.threadName.startswith("sluicemq-"):
         record.name = f"{record.threadName} {record.name}"
     return True
@@ -205,7 +205,7 @@ def _tell_which(record: logging.LogRecord) -> bool:
 
 @dataclass
 class _Started:
-    """Says that the log is being written on, once all sinks do."""
+    """Prints `STARTED` once every sink has started."""
 
     missing: int
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -214,7 +214,7 @@ class _Started:
         with self._lock:
             self.missing -= 1
             if not self.missing:
-                _say(sys.stdout, STARTED)
+                _print_line(sys.stdout, STARTED)
 
 
 @dataclass
@@ -226,7 +226,7 @@ class _Running:
     retry_seconds: float | None
     supervisor: Supervisor = field(init=False)
     gave_up: str | None = None
-    """The reason, until it is tried again."""
+    """Why the sink failed; cleared when it restarts."""
     _reporter: StatusReporter | None = None
 
     def start_reporting(self) -> None:
@@ -247,14 +247,14 @@ class _Running:
     def run(self, spark: SparkSession, all_sinks: Sequence[_Running]) -> bool:
         """Run it to its end; False if the process must report a failure. Raises if the JVM is gone."""
         threading.current_thread().name = self.sink.name
-        # A pool of its own at Spark's scheduler: those of one pool wait for one another.
+        # One scheduler pool per sink, since jobs within a pool run in FIFO order.
         spark.sparkContext.setLocalProperty("spark.scheduler.pool", self.sink.name)
         while True:
             self.gave_up = None
             try:
                 self.supervisor.run()
             except (SinkError, StoreUrlError) as error:
-                _say(sys.stderr, f"The sink has stopped: {error}")
+                _print_line(sys.stderr, f"The sink has stopped: {error}")
                 # In a malformed URL, the password may be anywhere.
                 self.gave_up = str(error) if isinstance(error, SinkError) else _BAD_URL
                 self.supervisor.progress.fail(self.gave_up)
@@ -280,7 +280,7 @@ def _run_all(spark: SparkSession, running: Sequence[_Running]) -> bool:
             runs = [pool.submit(one.run, spark, running) for one in running]
             done, _ = wait(runs, return_when=FIRST_EXCEPTION)
             for run in done:
-                run.result()  # what went wrong with one is the end of all
+                run.result()  # an unexpected error in one sink stops them all
             return all(run.result() for run in runs)
         finally:
             _stop(running)
@@ -291,6 +291,6 @@ def _stop(running: Sequence[_Running]) -> None:
         one.supervisor.stop()
 
 
-def _say(stream: TextIO, line: str) -> None:
+def _print_line(stream: TextIO, line: str) -> None:
     stream.write(line + "\n")
     stream.flush()

@@ -1,8 +1,8 @@
-"""Several sinks in one Spark application: what `sluicemq up` runs, and whoever has no machine for each.
+"""Runs several sinks in one Spark application, for `sluicemq up` and small deployments.
 
-Run it with spark-submit, or as `python -m sinks.several`; spark-defaults.conf has settings that it needs too. It prints
-`SINK STARTED` when the queries of all run; SIGTERM ends them in order. A sink that gives up is tried again after a
-minute while the others continue; the process exits when all have given up. Each sink's own job has more options.
+Run it with spark-submit or `python -m sinks.several`; it needs the settings in spark-defaults.conf. It prints
+`SINK STARTED` once all queries run, and stops gracefully on SIGTERM. A failed sink is restarted after a minute while
+the others continue; the process exits when all have failed. Each sink's own job has more options.
 """
 
 from __future__ import annotations
@@ -22,28 +22,28 @@ from sinks.running import RETRY_SECONDS, Sink, run_sinks
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
 _URLS = {
-    "store": (persisted.URL_VARIABLE, "of the store of persistent sessions"),
-    "message_store": (messages.URL_VARIABLE, "of the message store's database"),
-    "statistics_store": (historical.URL_VARIABLE, "of the statistics' database"),
+    "store": (persisted.URL_VARIABLE, "session store URL"),
+    "message_store": (messages.URL_VARIABLE, "message store URL"),
+    "statistics_store": (historical.URL_VARIABLE, "statistics store URL"),
 }
 
 
 def parse_arguments(
     arguments: Sequence[str] | None = None,
 ) -> tuple[list[Sink], TelemetrySettings, float | None]:
-    """Read the command line: what to run, how it tells of itself, and after how long what gives up is tried again."""
+    """Parse the command line into the sinks, their telemetry settings and the restart delay."""
     parser = sink_parser("sinks.several", "Run several sinks in one Spark application.")
     for name, (variable, what) in _URLS.items():
         parser.add_argument(
             f"--{name.replace('_', '-')}", metavar="URL",
-            help=f"{what}; or {variable} in the environment, which no list of processes shows",
+            help=f"{what}; or set {variable} to keep passwords out of the process list",
         )  # fmt: skip
     parser.add_argument(
-        "--archive", metavar="DIR", help="the archive's folder: a path, or a URI that Spark knows"
+        "--archive", metavar="DIR", help="archive directory: a path or URI that Spark supports"
     )
     parser.add_argument(
         "--archive-format", choices=list(ArchiveFormat), default=ArchiveFormat.PARQUET,
-        help="files of Parquet, or a table of Delta Lake, where Spark has that",
+        help="Parquet files, or a Delta Lake table (requires the Delta jars)",
     )  # fmt: skip
     given = parse_configured(parser, arguments, "sinks")
     named_topics(parser, given)
@@ -56,14 +56,14 @@ def parse_arguments(
     if given.store:
         sinks.append(persisted.persisted_sink(persisted.parse_arguments([*shared, "--store", given.store])))
     if given.archive:
-        place = ["--archive", given.archive, "--format", given.archive_format]
-        sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *place])))
+        location = ["--archive", given.archive, "--format", given.archive_format]
+        sinks.append(archive.archive_sink(archive.parse_arguments([*shared, *location])))
     if given.message_store:
         sinks.append(messages.parse_arguments([*shared, "--database", given.message_store]).sink())
     if given.statistics_store:
         sinks.append(historical.parse_arguments([*shared, "--database", given.statistics_store]).sink())
     if not sinks:
-        parser.error("name what to run: --store, --archive, --message-store, --statistics-store")
+        parser.error("no sink configured: pass --store, --archive, --message-store or --statistics-store")
     return sinks, telemetry, None if given.trigger == AVAILABLE_NOW else RETRY_SECONDS
 
 

@@ -1,11 +1,11 @@
-"""Supervision: keep one query running, each time from where its destination (here: the store) stands.
+"""Keeps a sink's query running, always starting it from the destination's stored positions.
 
-the store does not answer       → the batch waits (batches.py); before a query, so does this
-the store has fallen back       → a new query from where it stands now, at once
-Kafka does not answer           → wait for it
-the store is ahead of Kafka     → give up: a human must say which of the two is right
-a batch hangs                   → a new query
-anything else                   → a new query, a few times
+store unavailable       → wait, here or within the batch (batches.py)
+position moved back     → restart immediately from the stored position
+Kafka unavailable       → wait
+store ahead of Kafka    → fail: an operator must decide which one is correct
+stalled batch           → restart
+any other failure       → restart, up to `MAX_FAILURES` times
 """
 
 from __future__ import annotations
@@ -35,46 +35,46 @@ from sinks.errors import (
 )
 from sinks.log import check_ends, log_ends
 from sinks.progress import Progress
-from sinks.waiting import patiently
+from sinks.waiting import retry_until_available
 from stores import StoreUnavailableError
 
 MAX_FAILURES = 5
-"""Failures in a row, with Kafka and the store there, before the sink gives up; its starter may start it again."""
+"""Consecutive failures tolerated before the sink fails. Waiting for Kafka or the store does not count."""
 STEADY_SECONDS = 120.0
-"""A query that ran this long has recovered: the count of failures begins anew."""
+"""A query that runs this long resets the failure count."""
 BACK_OFF_SECONDS = 1.0
-"""Before a restart; doubled for each further one in a row."""
+"""Delay before a restart; doubles with each consecutive failure."""
 WATCH_SECONDS = 0.25
-"""How often the query is asked how it is; bounds how long SIGTERM waits."""
+"""The query's polling interval; bounds the response time to SIGTERM."""
 CHECK_SECONDS = 10.0
-"""How often to look whether the store has fallen back: one that was emptied is rebuilt though nobody publishes."""
+"""How often to check the stored positions, so that an emptied store is rebuilt even without traffic."""
 STALL_SECONDS = 300.0
 """How long workers may spend on a batch without moving any position. Doubled after each stall, in case it is slow."""
 TIDY_SECONDS = 3_600.0
-"""How often what is past its time is looked for. Readers leave it out anyway; this frees the room."""
+"""How often to delete expired data. Readers skip it anyway; this only frees space."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass
 class Supervisor:
-    """Runs queries one after the other until it is told to stop."""
+    """Runs and restarts a sink's query until stopped."""
 
     start: Callable[[Writer, str], StreamingQuery]
-    """Starts a query that gives its batches to a writer; the second argument is its checkpoint's folder."""
+    """Starts a query, given its writer and checkpoint directory."""
     started: Callable[[], None]
     """Called once, when the first query runs."""
     kafka: Kafka
     topic: str
     open: Callable[[], Destination]
-    """Opens the destination; raises StoreUnavailableError while it does not answer."""
+    """Opens the destination; raises StoreUnavailableError while it is unavailable."""
     scratch: str | None = None
-    """Where checkpoints are made, to be thrown away; None: where the system keeps temporary files."""
+    """The parent directory of the disposable checkpoints; None for the system's temporary directory."""
     check_seconds: float = CHECK_SECONDS
     tidy_seconds: float = TIDY_SECONDS
     progress: Progress = field(default_factory=Progress)
     destination: Destination | None = None
-    """Where it writes; None before it has answered, and after the end."""
+    """None until it has been opened, and after `run` ends."""
     query: StreamingQuery | None = None
     """The newest query."""
     restarts: int = 0
@@ -91,22 +91,22 @@ class Supervisor:
         self._stopping.set()
 
     def stops_within(self, seconds: float) -> bool:
-        """Wait for so long, or until it is told to stop; tell whether it was."""
+        """Wait up to `seconds` for `stop`; returns whether it was called."""
         return self._stopping.wait(seconds)
 
     def run(self) -> None:
         """Run until `stop` is called or the query ends by itself.
 
         Raises:
-            StoreAheadError: The store has more of the log than Kafka.
-            SinkFailedError: The query fails again and again, or there is no writing where it is to write.
-            StoreUrlError: The URL does not name a store that there is.
+            StoreAheadError: The store is ahead of Kafka.
+            SinkFailedError: The query failed repeatedly, or the destination is not writable.
+            StoreUrlError: The URL is invalid or unsupported.
         """
         try:
-            destination = patiently(self.open, self._stopping, self.progress.fail)
+            destination = retry_until_available(self.open, self._stopping, self.progress.fail)
         except SinkStoppedError:
             return
-        except Py4JJavaError as error:  # of Spark's file systems
+        except Py4JJavaError as error:  # from a Hadoop file system
             raise SinkFailedError(last_cause(str(error))) from None
         with contextlib.closing(destination):
             self.destination = destination
@@ -124,9 +124,9 @@ class Supervisor:
             except SinkStoppedError:
                 return
             except PositionLostError as error:
-                _log.warning("%s; the log is read again from there", error)
+                _log.warning("%s; resuming from the stored offset", error)
             except LogUnavailableError as error:
-                _log.error("waiting: %s", error)
+                _log.error("Waiting for Kafka: %s", error)
                 self.progress.fail(str(error))
                 self._stopping.wait(BACK_OFF_SECONDS)
             except (PySparkException, BatchFailedError, Py4JJavaError) as error:
@@ -134,15 +134,17 @@ class Supervisor:
                     return
                 self._back_off(error, time.monotonic() - began_at)
             finally:
-                self.progress.tell(now=True)
+                self.progress.log_summary(now=True)
             self.restarts += 1
 
     def _run_query(self, destination: Destination) -> None:
-        """Run one query until it ends, or is to end."""
+        """Run one query until it ends or is stopped."""
         ends = log_ends(self.kafka, self.topic)
-        positions = patiently(lambda: destination.positions(ends), self._stopping, self.progress.fail)
+        positions = retry_until_available(
+            lambda: destination.positions(ends), self._stopping, self.progress.fail
+        )
         check_ends(positions, ends, self.topic, destination.remedy)
-        if problem := patiently(destination.problem, self._stopping):
+        if problem := retry_until_available(destination.problem, self._stopping):
             _log.error("%s", problem)
         writer = destination.writer(positions, self.progress, self._stopping)
         with tempfile.TemporaryDirectory(
@@ -159,7 +161,7 @@ class Supervisor:
             finally:
                 with contextlib.suppress(
                     Py4JError, ConnectionError
-                ):  # Where the JVM is gone, so is the query.
+                ):  # If the JVM has exited, the query has already stopped.
                     query.stop()
 
     def _watch(
@@ -175,7 +177,7 @@ class Supervisor:
             if not self._announced and not query.status["message"].startswith("Initializing"):
                 self._announced = True
                 self.started()
-            self.progress.tell()
+            self.progress.log_summary()
             # Outages are left to the next batch and to the health checks.
             with contextlib.suppress(StoreUnavailableError, KafkaException):
                 if time.monotonic() >= check_at:
@@ -197,31 +199,31 @@ class Supervisor:
             raise BatchFailedError(f"a batch has stored nothing for {stalled:.0f} s; check Spark's executors")
 
     def _back_off(self, error: Exception, ran_seconds: float) -> None:
-        said = last_cause(str(error))
-        _log.error("the query failed: %s", said)
-        self.progress.fail(f"the query failed: {said}")
+        cause = last_cause(str(error))
+        _log.error("the query failed: %s", cause)
+        self.progress.fail(f"the query failed: {cause}")
         if ran_seconds > STEADY_SECONDS:
             self._failures = 0
         self._failures += 1
         if self._failures > MAX_FAILURES:
-            raise SinkFailedError(f"the query failed {self._failures} times in a row: {said}")
+            raise SinkFailedError(f"the query failed {self._failures} times in a row: {cause}")
         self._stopping.wait(BACK_OFF_SECONDS * 2 ** (self._failures - 1))
 
 
 def check_positions(known: Mapping[int, int | None], destination: Destination) -> dict[int, int | None]:
-    """Check that a destination still has what it had; returns its positions.
+    """Return the destination's positions, checking that none is behind `known`.
 
     Raises:
-        PositionLostError: It has fallen back.
-        StoreUnavailableError: It does not answer.
+        PositionLostError: A position moved back.
+        StoreUnavailableError: The destination is unavailable.
     """
-    # A copy from before the reading: a batch that ends meanwhile only moves the store forward.
+    # Copy first: a batch that finishes during the read can then only put the store ahead.
     before = dict(known)
     positions = destination.positions(before)
-    for partition, stands in positions.items():
+    for partition, stored in positions.items():
         had = before.get(partition)
-        if had is not None and (stands is None or stands < had):
+        if had is not None and (stored is None or stored < had):
             raise PositionLostError(
-                f"the store has fallen back in partition {partition}, from {had} to {stands}"
+                f"the stored offset of partition {partition} moved back from {had} to {stored}"
             )
     return positions

@@ -1,4 +1,4 @@
-"""Waiting for a store that does not answer."""
+"""Retries an operation while the store is unavailable."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ from sinks.errors import SinkStoppedError
 from stores import StoreUnavailableError
 
 PAUSE_SECONDS = 0.5
-"""Between two attempts at a store that does not answer."""
-TELL_SECONDS = 10.0
-"""How often a log line says that the store is still away."""
+"""Delay between attempts."""
+LOG_INTERVAL_SECONDS = 10.0
+"""Interval between warnings during an outage."""
 
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 
-def patiently(
+def retry_until_available(
     attempt: Callable[[], T], stopping: threading.Event, failed: Callable[[str], None] = lambda _: None
 ) -> T:
     """Retry until the store responds; `failed` receives the reason of each failed attempt.
 
     Raises:
-        SinkStoppedError: The sink is to stop.
+        SinkStoppedError: The sink is stopping.
     """
-    told_at: float | None = None
+    logged_at: float | None = None
     while not stopping.is_set():
         try:
             return attempt()
         except StoreUnavailableError as error:
             failed(str(error))
-            if told_at is None or time.monotonic() - told_at > TELL_SECONDS:
-                told_at = time.monotonic()
-                _log.warning("waiting for the store: %s", error)
+            if logged_at is None or time.monotonic() - logged_at > LOG_INTERVAL_SECONDS:
+                logged_at = time.monotonic()
+                _log.warning("Waiting for the store: %s", error)
         stopping.wait(PAUSE_SECONDS)
-    raise SinkStoppedError("the sink is to stop, and the store does not answer")
+    raise SinkStoppedError("the sink was stopped while waiting for the store")

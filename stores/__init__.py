@@ -1,8 +1,7 @@
-"""Stores of persistent sessions: what clients have not acknowledged yet, in Redis or SQL, behind one port.
+"""Session stores: the unacknowledged messages of persistent clients, in Redis or SQL, behind one interface.
 
-The sink writes here, coordinators read. A store is a copy of the log's tail that is quick to read by client: what it
-holds is a function of `tbmq.msg.persisted` up to its position, and a lost one is rebuilt from there. Never imports
-a gateway, the router or a sink; docs/persistence.md is its layout for users.
+The sink writes and coordinators read. A store is a per-client view of `tbmq.msg.persisted` up to the stored position,
+and is rebuilt from that log if lost. Never imports a gateway, the router or a sink. Layout: docs/persistence.md.
 """
 
 from stores.errors import StalePositionError, StoreError, StoreFullError, StoreUnavailableError, StoreUrlError

@@ -1,6 +1,6 @@
--- Counts what waits for one client, and reads no more of it than what is past its TTL, which is the oldest.
+-- Counts one client's queued messages. Reads only the expired ones, at the start of the stream.
 --
--- KEYS: position, messages, received. All share one hash tag. ARGV: what was stored before this time (ms) is past.
+-- KEYS: position, messages, received. All share one hash tag. ARGV: the expiry cutoff (epoch ms).
 -- Returns: messages, received marks, the position's next offset ('-' for none), and commands issued.
 
 local commands, past, from = 3, 0, '-'
@@ -14,7 +14,7 @@ while past < messages do
       return {messages - past, received, next, commands}
     end
     past = past + 1
-    from = string.gsub(entry[1], '-1$', '-2') -- an id ends in "-1", so this is right behind it
+    from = string.gsub(entry[1], '-1$', '-2') -- an id ends in "-1", so this is the next possible id
   end
 end
 return {messages - past, received, next, commands}

@@ -1,6 +1,6 @@
--- Drops a client's messages past their TTL: the oldest, until one is younger.
+-- Deletes a client's expired messages, stopping at the first unexpired one.
 --
--- KEYS: messages. ARGV: what was stored before this time (ms) goes. Returns how many went, and commands issued.
+-- KEYS: messages. ARGV: the expiry cutoff (epoch ms). Returns: messages deleted, and commands issued.
 
 local commands, gone = 0, 0
 while true do

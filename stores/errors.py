@@ -1,8 +1,8 @@
-"""Errors of the stores.
+"""Store errors.
 
 StoreError
-├── StoreUrlError (also a ValueError)   the URL does not name a store that there is
-├── StoreUnavailableError               the store does not answer, or refuses
+├── StoreUrlError (also a ValueError)   the URL is invalid or unsupported
+├── StoreUnavailableError               the store is unreachable or rejected the request
 │   └── StoreFullError                  Redis has reached its memory limit
 └── StalePositionError                  another writer has moved the partition's position
 """
@@ -11,18 +11,18 @@ from __future__ import annotations
 
 
 class StoreError(Exception):
-    """Something is wrong with a store; the message is one sentence."""
+    """Base class of store errors; the message is one sentence."""
 
 
 class StoreUrlError(StoreError, ValueError):
-    """The URL does not name a store that there is."""
+    """The URL is invalid or unsupported."""
 
 
 class StoreUnavailableError(StoreError):
-    """The store does not answer, or refuses. Nothing is known to be written; trying again later is right."""
+    """The store is unreachable or rejected the request. A write may or may not have been applied; retry later."""
 
     def __init__(self, url: str, reason: str) -> None:
-        """`url` without its password; `reason` as the library tells it."""
+        """`url` without its password; `reason` is the client library's message."""
         super().__init__(f"the store at {url} cannot be used: {reason}")
         self.url = url
 
@@ -36,14 +36,14 @@ class StoreFullError(StoreUnavailableError):
 
 
 class StalePositionError(StoreError):
-    """The batch does not begin where the store stands: another writer was here. Nothing is written.
+    """Another writer has moved the stored position, so nothing was written.
 
-    The writer is to read the partition's position and fold the log again from there.
+    The caller must reload the partition's position and resume from there.
     """
 
     def __init__(self, partition: int, expected: int | None, stored: int | None) -> None:
         """Positions as next offsets; None where the partition is not known."""
         super().__init__(
-            f"partition {partition}: the batch begins at {expected}, but the store stands at {stored}"
+            f"partition {partition}: the batch starts at offset {expected}, but the store is at {stored}"
         )
         self.partition = partition

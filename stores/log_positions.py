@@ -1,4 +1,4 @@
-"""How far each partition of a Kafka topic is in a database, moved in the transaction that writes what it stands for."""
+"""Kafka offsets kept in SQL, committed in the same transaction as the rows they cover."""
 
 from __future__ import annotations
 
@@ -37,23 +37,23 @@ def positions_table(name: str, metadata: MetaData) -> Table:
 
 
 class LogDatabase:
-    """A database that a log is written to; a part of the stores that are made of one."""
+    """A database fed from a Kafka topic; used by the message and statistics stores."""
 
     def __init__(self, url: str, scripts: Traversable, lock: int, positions: Table) -> None:
-        """Open it; its tables are made, or brought up to date, if need be.
+        """Open the database and apply pending migrations.
 
         Args:
             url: `sqlite:///file` or `postgresql://user:password@host/database`.
-            scripts: Alembic's folder.
-            lock: For PostgreSQL's advisory lock.
-            positions: As `positions_table` makes it.
+            scripts: The Alembic script directory.
+            lock: The PostgreSQL advisory lock key for migrations.
+            positions: A table from `positions_table`.
 
         Raises:
-            StoreUrlError: The URL names no database that there is.
-            StoreUnavailableError: It does not answer.
+            StoreUrlError: The URL is invalid or unsupported.
+            StoreUnavailableError: The database is unavailable.
         """
         if urlsplit(url).scheme not in SQL_SCHEMES:
-            raise StoreUrlError("the database's URL must begin with sqlite:/// or postgresql://")
+            raise StoreUrlError("the database URL must begin with sqlite:/// or postgresql://")
         self._shown_url = shown(url)
         self._engine: Engine = sql_engine.create(url, self._shown_url, scripts, lock)
         self._reader = sql_engine.reading(self._engine)
@@ -61,49 +61,49 @@ class LogDatabase:
         self._positions = positions
 
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """The next offset of each partition; None where nothing of it is there."""
+        """The next offset of each partition; None if nothing is stored for it."""
         table = self._positions
-        with self._reaching(), self._reader.begin() as connection:
+        with self._translating_errors(), self._reader.begin() as connection:
             found = {row.kafka_partition: row.next_offset for row in connection.execute(select(table))}
         return {partition: found.get(partition) for partition in partitions}
 
     @contextmanager
     def reading(self) -> Iterator[Connection]:
-        """A transaction for searches, which may be slow; it sees one state of the database throughout.
+        """A transaction for searches, which may be slow; it reads from one snapshot.
 
         Raises:
-            StoreUnavailableError: It does not answer.
+            StoreUnavailableError: The store is unavailable.
         """
-        with self._reaching(), sql_engine.begin_slow(self._reader) as connection:
+        with self._translating_errors(), sql_engine.begin_slow(self._reader) as connection:
             yield connection
 
     @contextmanager
     def writing(self) -> Iterator[Connection]:
-        """A transaction for maintenance, which may be slow; undone when the block raises.
+        """A transaction for maintenance, which may be slow; rolled back if the block raises.
 
         Raises:
-            StoreUnavailableError: It does not answer.
+            StoreUnavailableError: The store is unavailable.
         """
-        with self._reaching(), sql_engine.begin_slow(self._writer) as connection:
+        with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
             yield connection
 
     def advance(
         self, partition: int, begins: int | None, next_offset: int, write: Callable[[Connection], None]
     ) -> None:
-        """Write what stands in the log from `begins` to `next_offset`, and that it is in, or nothing.
+        """Atomically call `write` and advance the partition from `begins` to `next_offset`.
 
         Raises:
-            StalePositionError: The partition does not stand at `begins`.
-            StoreUnavailableError: The database does not answer.
+            StalePositionError: The stored position is not `begins`.
+            StoreUnavailableError: The database is unavailable.
         """
         table = self._positions
         try:
-            with self._reaching(), self._writer.begin() as connection:
+            with self._translating_errors(), self._writer.begin() as connection:
                 locked = select(table.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
-                stands = connection.scalar(locked)
-                if stands != begins:
-                    raise StalePositionError(partition, begins, stands)
-                if stands is None:
+                stored = connection.scalar(locked)
+                if stored != begins:
+                    raise StalePositionError(partition, begins, stored)
+                if stored is None:
                     values = {"kafka_partition": partition, "next_offset": next_offset}
                     connection.execute(insert(table).values(values))
                 else:
@@ -111,20 +111,20 @@ class LogDatabase:
                     connection.execute(moved.values(next_offset=next_offset))
                 write(connection)
         except exc.IntegrityError as error:
-            # Two writers that both found the partition, or a row that both were to make, unknown; the other was first.
+            # A concurrent writer inserted the partition's position, or one of the rows, first.
             raise StalePositionError(partition, begins, None) from error
 
     def misconfiguration(self) -> str | None:
         """A server setting that can reject messages, with its remedy; None if there is none."""
-        with self._reaching():
+        with self._translating_errors():
             return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     def close(self) -> None:
-        """Give the connections back."""
+        """Close the connections."""
         self._engine.dispose()
 
     @contextmanager
-    def _reaching(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         try:
             yield
         except exc.IntegrityError:

@@ -1,4 +1,4 @@
-"""Opens a store by its URL. Libraries are imported when a URL needs them: a gateway on Redis never loads SQLAlchemy."""
+"""Opens a store by URL. Backends are imported lazily, so using Redis does not load SQLAlchemy."""
 
 from __future__ import annotations
 
@@ -23,20 +23,20 @@ def open_store(
     limits: Limits = DEFAULT_LIMITS,
     clock: Callable[[], float] = time.time,
 ) -> Store:
-    """Open a store, once it answers. A database's tables are made, or brought up to date, if need be.
+    """Connect to a store and, for SQL, apply pending migrations.
 
     Args:
         url: `redis://[user:password@]host[:port][/database]`, `rediss://…` with TLS;
             `redis+sentinel://[user:password@]host[:port],host…/service[/database]`;
             `redis+cluster://[user:password@]host[:port],host…`; `sqlite:///file` (four slashes for an absolute path);
             `postgresql://[user:password@]host[:port]/database`.
-        prefix: Opens each key in Redis; the Kafka topics' prefix, so that two brokers can share one Redis.
-        limits: What is kept at most.
-        clock: Seconds since 1970; a test's own.
+        prefix: The Redis key prefix; use the Kafka topic prefix, so that two brokers can share one Redis.
+        limits: Retention limits.
+        clock: Returns epoch seconds.
 
     Raises:
-        StoreUrlError: The URL does not name a store that there is.
-        StoreUnavailableError: It does not answer.
+        StoreUrlError: The URL is invalid or unsupported.
+        StoreUnavailableError: The store is unavailable.
     """
     scheme = require_known_scheme(url)
     if scheme in REDIS_SCHEMES:
@@ -51,22 +51,22 @@ def open_store(
 
 
 def require_known_scheme(url: str) -> str:
-    """What a store's URL begins with, looked at before anything is opened.
+    """Validate and return the scheme of a store URL, without connecting.
 
     Raises:
-        StoreUrlError: There is no such store.
+        StoreUrlError: The scheme is unsupported.
     """
     scheme = url.partition("://")[0].lower()
     if scheme not in (*REDIS_SCHEMES, *SQL_SCHEMES):
         raise StoreUrlError(
-            f"the store's URL begins with {scheme[:40]!r}: write one of "
+            f"unsupported store URL scheme {scheme[:40]!r}: use one of "
             f"{', '.join(f'{one}://' for one in (*REDIS_SCHEMES, *SQL_SCHEMES))}"
         )
     return scheme
 
 
 def shown(url: str) -> str:
-    """A URL as logs and errors may show it: without password and options, which may hold one too."""
+    """Redact a URL for logs and errors: mask the password and drop the query, which may contain one."""
     try:
         parts = urlsplit(url)
     except ValueError:
@@ -74,6 +74,6 @@ def shown(url: str) -> str:
     login, at, hosts = parts.netloc.rpartition("@")
     user, colon, _ = login.partition(":")
     netloc = f"{user}{':***' if colon else ''}{at}{hosts}"
-    if parts.scheme == "sqlite":  # urlunsplit would take slashes away from an empty host
+    if parts.scheme == "sqlite":  # urlunsplit drops slashes when the host is empty
         return f"sqlite://{netloc}{parts.path}"
     return urlunsplit((parts.scheme, netloc, parts.path, "", ""))

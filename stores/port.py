@@ -1,7 +1,6 @@
-"""The port: what a store of persistent sessions does, whatever it is made of.
+"""The session store interface.
 
-All methods block, and may be called from several threads. Each raises StoreUnavailableError when the store does not
-answer.
+All methods block, are thread-safe and may raise StoreUnavailableError.
 """
 
 from __future__ import annotations
@@ -29,12 +28,12 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What a store keeps at most."""
+    """A store's retention limits."""
 
     messages: int = 10_000
-    """Messages of one client; above it the oldest go. Received marks are not counted: they must not go."""
+    """Messages per client; the oldest are dropped first. PUBREC markers must survive, so they do not count."""
     ttl_seconds: int = 604_800
-    """How long a message is kept, from when it was stored. Seven days, as the log itself."""
+    """Retention from the time of storage. The default, seven days, matches the log's."""
 
 
 DEFAULT_LIMITS = Limits()
@@ -42,7 +41,7 @@ DEFAULT_LIMITS = Limits()
 
 @dataclass(frozen=True, slots=True)
 class StoredMessage:
-    """A message as it stood in the log."""
+    """A stored record of the persisted log."""
 
     offset: int
     """Its offset in its partition of `tbmq.msg.persisted`."""
@@ -55,46 +54,47 @@ class StoredMessage:
     def headers(self) -> list[tuple[str, bytes | None]]:
         """All headers of the record, in order.
 
-        Read each time: that is most of the work on a message, and a client with a backlog takes a few at a time.
+        Decoded on access: this is most of a message's cost, and a backlog is consumed a few messages at a time.
         """
         return stored_headers.decode(self.headers_text)
 
 
 @dataclass(frozen=True, slots=True)
 class ClientBacklog:
-    """What one client is owed by all of the log before `position`."""
+    """A client's unacknowledged messages as of `position`."""
 
     messages: Sequence[StoredMessage]
     """To be sent as PUBLISH; ascending by offset."""
     received: set[int]
-    """Offsets whose PUBREC came; only PUBREL is to be sent. None of them is among `messages`."""
+    """Offsets that have had a PUBREC and need only PUBREL; disjoint from `messages`."""
     position: Position | None
-    """Where the log goes on. Its repeats name, of what was seen at the marks, only this client's own. None: the store
-    knows nothing of the partition, so the log is to be read from its beginning."""
+    """Where to resume reading the log; None means from the beginning. The per-client part of its deduplication state
+    covers only this client.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class WaitingCounts:
-    """How much of a `ClientBacklog` there is."""
+    """The size of a `ClientBacklog`."""
 
     messages: int
-    """To be sent as PUBLISH."""
+    """Messages that need a PUBLISH."""
     received: int
-    """Only PUBREL is to be sent."""
+    """Messages that need only a PUBREL."""
     next_offset: int | None
-    """Where the log goes on; None: the store knows nothing of the partition."""
+    """Where to resume reading the log; None if the partition has no stored position."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreCounts:
-    """How much a store holds, for operators; not exact while it is written to."""
+    """Store totals for operators; approximate during writes."""
 
     clients: int
     """Clients with at least one stored message."""
     messages: int
     """Stored messages."""
     dropped: int
-    """Messages that the limit has dropped, ever."""
+    """Cumulative count of messages dropped by the per-client limit."""
 
 
 class Store(Protocol):
@@ -102,23 +102,23 @@ class Store(Protocol):
 
     @property
     def operations(self) -> int:
-        """How many commands (Redis) or statements and rows of them (SQL) this object has issued."""
+        """The number of Redis commands or SQL statements (one per parameter row) that this object has issued."""
         ...
 
     def partition_position(self, partition: int) -> Position | None:
-        """How far a partition of `tbmq.msg.persisted` is in the store; None when nothing of it is."""
+        """The stored position of a `tbmq.msg.persisted` partition, if any."""
         ...
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
-        """Write all of a batch and its position, or nothing.
+        """Write a batch and its position atomically.
 
-        A batch that is in already (the store stands just where the batch ends) is passed over.
+        Does nothing if the stored position already equals the end of the batch.
 
         Returns:
-            How many messages the limit has dropped.
+            The number of messages dropped by the per-client limit.
 
         Raises:
-            StalePositionError: The store stands elsewhere than where the batch begins.
+            StalePositionError: The batch does not start at the stored position.
             StoreFullError: The batch adds messages, and there is no memory for them.
         """
         ...
@@ -135,21 +135,21 @@ class Store(Protocol):
         ...
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
-        """What a client is owed, and where the log goes on: one consistent read. Leaves out what is past its TTL."""
+        """Read a client's unexpired messages and the log position from one snapshot."""
         ...
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """How much a client is owed: what `backlog` would have, counted in the store, and not read."""
+        """Count what `backlog` would return, without fetching it."""
         ...
 
     def drop_expired(self) -> int:
-        """Delete messages past their TTL, of clients that nothing is written for any more; how many went."""
+        """Delete expired messages, including those of idle clients, and return their count."""
         ...
 
     def counts(self) -> StoreCounts:
-        """How much there is. Walks through all clients: not for often."""
+        """Store totals. Expensive: scans all clients."""
         ...
 
     def close(self) -> None:
-        """Give the connections back; the store is not to be used after."""
+        """Close the connections; the store cannot be used afterwards."""
         ...

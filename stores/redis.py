@@ -1,8 +1,8 @@
-"""A store in Redis or Valkey: alone, behind sentinels, or a cluster.
+"""The session store on Redis or Valkey: standalone, Sentinel or Cluster.
 
-A client's messages are a stream whose ids are the log's offsets: Redis keeps them in order, reads all of them in one
-command, and drops the oldest by itself. All keys of one Kafka partition share a hash tag, so a cluster holds them
-together and a batch is one script. Keys: docs/persistence.md.
+A client's messages form a stream with log offsets as ids, so Redis orders them, reads them in one command and trims
+the oldest. All keys of a Kafka partition share a hash tag, so one script can write a batch even on a cluster.
+Keys: docs/persistence.md.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ _RELEASE = (files("stores") / "release.lua").read_text()
 _DROP_EXPIRED = (files("stores") / "drop_expired.lua").read_text()
 _COUNT_WAITING = (files("stores") / "count_waiting.lua").read_text()
 _NONE = "-"
-"""What stands for no offset in a script's arguments and answers."""
-_SCAN_COUNT = 1_000  # keys a round trip; small enough not to hold a server up
+"""Represents a missing offset in script arguments and replies."""
+_SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
 
 
 class RedisStore:
-    """The store in Redis. `open_store` makes one."""
+    """The Redis implementation of `Store`; created by `open_store`."""
 
     def __init__(
         self,
@@ -45,9 +45,9 @@ class RedisStore:
         limits: Limits = DEFAULT_LIMITS,
         clock: Callable[[], float] = time.time,
     ) -> None:
-        """`shown_url` has no password; `prefix` opens each key; `clock` gives seconds since 1970."""
+        """`shown_url` has no password; `prefix` starts every key; `clock` returns epoch seconds."""
         self._client: Any = client
-        # As Redis gives it: the library would make a dictionary of each entry.
+        # Keep the raw reply: redis-py would build a dictionary per entry.
         client.set_response_callback("XRANGE", lambda reply, **_: reply)
         self._shown_url = shown_url
         self._prefix = prefix
@@ -62,7 +62,7 @@ class RedisStore:
         return self._operations
 
     def partition_position(self, partition: int) -> Position | None:
-        """See the port."""
+        """See `Store`."""
         (next_offset, marks), seen = self._read(
             ("HMGET", self._key(partition, "position"), "next", "marks"),
             ("HGETALL", self._key(partition, "seen")),
@@ -74,7 +74,7 @@ class RedisStore:
         )
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
-        """See the port. One round trip; the script's run holds the server up, some 10 µs a message."""
+        """See `Store`. One round trip; the script blocks the server for about 10 µs per message."""
         keys = [self._key(partition, "position"), self._key(partition, "seen")]
         marks, seen = split_repeats(batch.position.repeats)
         begins = _NONE if batch.begins is None else batch.begins
@@ -86,29 +86,29 @@ class RedisStore:
         for client_id, changes in batch.clients.items():
             keys += [self._key(partition, "messages", client_id), self._key(partition, "received", client_id)]
             arguments += _arguments(changes)
-        with self._reaching():
+        with self._translating_errors():
             outcome, *details = self._client.eval(_WRITE, len(keys), *keys, *arguments)
         if outcome == b"written":
             dropped, commands = details
             self._issued(commands)
             return int(dropped)
         self._issued(1)
-        stands = None if details[0] == _NONE.encode() else int(details[0])
-        if stands == batch.position.next_offset:
-            return 0  # an answer that was lost on the way: what the log has up to there is in
-        raise StalePositionError(partition, batch.begins, stands)
+        stored = None if details[0] == _NONE.encode() else int(details[0])
+        if stored == batch.position.next_offset:
+            return 0  # already written; the earlier reply was lost
+        raise StalePositionError(partition, batch.begins, stored)
 
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        """See the port."""
+        """See `Store`."""
         keys = [self._key(partition, "messages", client_id) for client_id in clients]
         arguments = [argument for changes in clients.values() for argument in _deletions(changes)]
         if keys:
-            with self._reaching():
+            with self._translating_errors():
                 self._issued(self._client.eval(_RELEASE, len(keys), *keys, *arguments))
 
     def misconfiguration(self) -> str | None:
-        """See the port."""
-        with self._reaching():
+        """See `Store`."""
+        with self._translating_errors():
             policy = redis_client.eviction_policy(self._client)
         return policy and (
             f"the store at {self._shown_url} has maxmemory-policy {policy} and loses messages when it is full: "
@@ -116,7 +116,7 @@ class RedisStore:
         )
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
-        """See the port. One round trip."""
+        """See `Store`. One round trip."""
         (next_offset, marks), line, received, entries = self._read(
             ("HMGET", self._key(partition, "position"), "next", "marks"),
             ("HGET", self._key(partition, "seen"), client_id),
@@ -135,10 +135,10 @@ class RedisStore:
         )
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """See the port. One round trip."""
+        """See `Store`. One round trip."""
         keys = [self._key(partition, "position")]
         keys += [self._key(partition, name, client_id) for name in ("messages", "received")]
-        with self._reaching():
+        with self._translating_errors():
             messages, received, next_offset, commands = self._client.eval(
                 _COUNT_WAITING, len(keys), *keys, self._since_ms()
             )
@@ -146,9 +146,9 @@ class RedisStore:
         return WaitingCounts(messages, received, None if next_offset == _NONE.encode() else int(next_offset))
 
     def drop_expired(self) -> int:
-        """See the port. Redis itself drops clients that nothing was added for; this is for the others' oldest."""
+        """See `Store`. Idle clients' keys expire by themselves; this trims the remaining streams."""
         before, gone = int(self._since_ms()), 0
-        with self._reaching():
+        with self._translating_errors():
             for key in self._scan("messages"):
                 dropped, commands = self._client.eval(_DROP_EXPIRED, 1, key, before)
                 self._issued(commands)
@@ -156,9 +156,9 @@ class RedisStore:
         return gone
 
     def counts(self) -> StoreCounts:
-        """See the port."""
+        """See `Store`."""
         clients = messages = dropped = 0
-        with self._reaching():
+        with self._translating_errors():
             for keys in _chunks(self._scan("messages")):
                 pipeline = self._client.pipeline(transaction=False)
                 for key in keys:
@@ -173,13 +173,13 @@ class RedisStore:
         return StoreCounts(clients, messages, dropped)
 
     def close(self) -> None:
-        """See the port."""
+        """See `Store`."""
         self._client.close()
 
     def _read(self, *commands: tuple[str, ...]) -> Any:
         """The replies to read commands (name, key, arguments), from one snapshot."""
         self._issued(len(commands))
-        with self._reaching():
+        with self._translating_errors():
             pipeline = self._client.pipeline(transaction=True)
             for command in commands:
                 pipeline.execute_command(*command)
@@ -198,10 +198,10 @@ class RedisStore:
         return ":".join((self._prefix, f"{{p{partition}}}", *names))
 
     def _scan(self, name: str) -> Iterator[bytes]:
-        """All keys of a kind. A client id may hold anything, so the pattern alone does not tell."""
+        """All keys of one kind. The pattern alone is not enough, since a client id may contain any text."""
         found: set[bytes] = set()
         for key in self._client.scan_iter(match=f"{self._prefix}:{{p*}}:{name}*", count=_SCAN_COUNT):
-            if key.split(b":", 3)[2] == name.encode() and key not in found:  # a scan may give a key twice
+            if key.split(b":", 3)[2] == name.encode() and key not in found:  # SCAN may return duplicates
                 found.add(key)
                 yield key
 
@@ -210,7 +210,7 @@ class RedisStore:
             self._operations += commands
 
     @contextmanager
-    def _reaching(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         try:
             yield
         except redis.OutOfMemoryError as error:

@@ -1,4 +1,4 @@
-"""Connections to Redis or Valkey by URL: one server, the master that sentinels name, or a cluster."""
+"""Connects to Redis or Valkey by URL: standalone, Sentinel or Cluster."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from redis.sentinel import Sentinel
 from stores.errors import StoreUnavailableError, StoreUrlError
 
 FAILURES = (redis.RedisError, RedisClusterException, OSError)
-"""What the library raises when a server does not answer or refuses; the second is no kind of the first."""
+"""Connection and command failures. RedisClusterException is not a subclass of RedisError."""
 
 _PORT, _SENTINEL_PORT = 6379, 26379
 _TLS_OPTIONS = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile")
@@ -23,11 +23,11 @@ _SENTINEL_OPTIONS = ("sentinel_username", "sentinel_password")
 
 
 def connect(url: str, shown_url: str) -> redis.Redis | RedisCluster:
-    """A client that may be used from several threads, once the server answers.
+    """Create a thread-safe client and ping the server.
 
     Raises:
-        StoreUrlError: The URL is not of a form that `open_store` names.
-        StoreUnavailableError: Nobody answers.
+        StoreUrlError: The URL has none of the forms listed in `open_store`.
+        StoreUnavailableError: The server is unavailable.
     """
     kind = url.partition("://")[0].lower().partition("+")[2]
     try:
@@ -39,7 +39,7 @@ def connect(url: str, shown_url: str) -> redis.Redis | RedisCluster:
     except FAILURES as error:
         raise StoreUnavailableError(shown_url, reason(error)) from error
     except ValueError as error:
-        raise StoreUrlError(f"the store's URL {shown_url} cannot be read: {error}") from error
+        raise StoreUrlError(f"invalid store URL {shown_url}: {error}") from error
     return client
 
 
@@ -59,16 +59,16 @@ def eviction_policy(client: Any) -> str | None:
 
 
 def reason(error: Exception) -> str:
-    """What the library said, in its first line."""
+    """The first line of the library's error message."""
     return (str(error).splitlines() or [type(error).__name__])[0]
 
 
 def _settings() -> dict[str, Any]:
     return {
-        # A batch of large messages takes seconds to write at most; a server that is silent for longer is down.
+        # Even a batch of large messages takes only seconds; after that, assume the server is down.
         "socket_timeout": 10,
         "socket_connect_timeout": 5,
-        # Twice more, soon: connections in the pool die with a server's restart. Longer outages are the caller's matter.
+        # Two quick retries replace pooled connections after a server restart. The caller handles longer outages.
         "retry": Retry(ExponentialBackoff(cap=0.5, base=0.05), 2),
     }
 
@@ -78,31 +78,31 @@ def _single(url: str) -> redis.Redis | RedisCluster:
 
 
 def _master(url: str) -> redis.Redis | RedisCluster:
-    hosts, path, login, options = _taken_apart(url, _SENTINEL_PORT, (*_TLS_OPTIONS, *_SENTINEL_OPTIONS))
+    hosts, path, login, options = _split_url(url, _SENTINEL_PORT, (*_TLS_OPTIONS, *_SENTINEL_OPTIONS))
     service, _, database = path.partition("/")
     if not service or not (database or "0").isdigit():
-        raise StoreUrlError("a sentinel's URL ends with /service or /service/database: name the service")
+        raise StoreUrlError("invalid Sentinel URL: end it with /service or /service/database")
     own = {name.removeprefix("sentinel_"): options.pop(name) for name in _SENTINEL_OPTIONS if name in options}
     settings = {**_settings(), **options}
-    sentinels: Any = Sentinel  # the library gives no types here
+    sentinels: Any = Sentinel  # untyped in redis-py
     found = sentinels(hosts, sentinel_kwargs={**settings, **own}, **settings, **login)
     master: redis.Redis = found.master_for(service, db=int(database or 0))
     return master
 
 
 def _cluster(url: str) -> redis.Redis | RedisCluster:
-    hosts, path, login, options = _taken_apart(url, _PORT, _TLS_OPTIONS)
+    hosts, path, login, options = _split_url(url, _PORT, _TLS_OPTIONS)
     if path:
-        raise StoreUrlError("a cluster has no databases: end its URL after the hosts")
-    node: Any = ClusterNode  # as above
+        raise StoreUrlError("Redis Cluster has no databases: remove the path from the URL")
+    node: Any = ClusterNode  # untyped in redis-py
     nodes = [node(host, port) for host, port in hosts]
     return RedisCluster(startup_nodes=nodes, **_settings(), **login, **options)
 
 
-def _taken_apart(
+def _split_url(
     url: str, default_port: int, known: tuple[str, ...]
 ) -> tuple[list[tuple[str, int]], str, dict[str, Any], dict[str, Any]]:
-    """Hosts, path, login, and the other settings of a URL that may name several hosts."""
+    """Split a multi-host URL into hosts, path, credentials and options."""
     parts = urlsplit(url)
     login_text, _, hosts_text = parts.netloc.rpartition("@")
     user, _, password = login_text.partition(":")
@@ -112,14 +112,12 @@ def _taken_apart(
         if ":" in text and not text.endswith("]"):  # [::1] has colons of its own
             host, _, port = text.rpartition(":")
         if not host or not port.isdigit():
-            raise StoreUrlError(
-                "the store's URL names a host that is not host:port: separate several with commas"
-            )
+            raise StoreUrlError("invalid host in the store URL: use host:port, separated by commas")
         hosts.append((host.strip("[]"), int(port)))
     options: dict[str, Any] = dict(parse_qsl(parts.query))
     for name in options:
         if name not in known:
-            raise StoreUrlError(f"the store's URL has the option {name}: there are {', '.join(known)}")
+            raise StoreUrlError(f"unknown store URL option {name}: use one of {', '.join(known)}")
     if parts.scheme.startswith("rediss"):
         options["ssl"] = True
     login = {"username": unquote(user) or None, "password": unquote(password) or None}

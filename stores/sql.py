@@ -1,7 +1,7 @@
-"""A store in SQL: SQLite for one machine, PostgreSQL for a cluster. SQLAlchemy Core, no object mapping.
+"""The session store on SQLAlchemy Core: SQLite for one machine, PostgreSQL for a cluster.
 
-A partition's writers meet at its row in `persisted_position`, which a batch locks before anything else. Tables and
-columns: docs/persistence.md.
+Each batch first locks its partition's row in `persisted_position`, which serializes writers.
+Schema: docs/persistence.md.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Rows = list[dict[str, Any]]
 
 
 class SqlStore:
-    """The store in SQL. `open_store` makes one."""
+    """The SQL implementation of `Store`; created by `open_store`."""
 
     def __init__(
         self,
@@ -34,7 +34,7 @@ class SqlStore:
         limits: Limits = DEFAULT_LIMITS,
         clock: Callable[[], float] = time.time,
     ) -> None:
-        """`engine` as `sql_engine.create` makes it; `shown_url` has no password; `clock`: seconds since 1970."""
+        """`engine` comes from `sql_engine.create`; `shown_url` has no password; `clock` returns epoch seconds."""
         self._engine = engine
         self._reader = sql_engine.reading(engine)
         self._writer = sql_engine.writing(engine)
@@ -47,45 +47,45 @@ class SqlStore:
 
     @property
     def operations(self) -> int:
-        """Statements issued; one with many rows counts each."""
+        """Statements issued, counting each row of an executemany."""
         return self._operations
 
     def partition_position(self, partition: int) -> Position | None:
-        """See the port."""
-        with self._reaching(), self._reader.begin() as connection:
+        """See `Store`."""
+        with self._translating_errors(), self._reader.begin() as connection:
             seen = select(SEEN).where(SEEN.c.kafka_partition == partition)
             return _position(connection, partition, seen)
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
-        """See the port."""
+        """See `Store`."""
         try:
-            with self._reaching(), self._writer.begin() as connection:
-                stands = _lock_position(connection, partition)
-                if stands != batch.begins:
-                    if stands == batch.position.next_offset:
-                        return 0  # an answer that was lost on the way: what the log has up to there is in
-                    raise StalePositionError(partition, batch.begins, stands)
-                _write_position(connection, partition, batch.position, known=stands is not None)
+            with self._translating_errors(), self._writer.begin() as connection:
+                stored = _lock_position(connection, partition)
+                if stored != batch.begins:
+                    if stored == batch.position.next_offset:
+                        return 0  # already written; the earlier reply was lost
+                    raise StalePositionError(partition, batch.begins, stored)
+                _write_position(connection, partition, batch.position, known=stored is not None)
                 self._write_changes(connection, partition, batch.clients)
                 return self._drop_oldest(connection, partition, batch)
         except exc.IntegrityError as error:
-            # Two writers that both found the partition unknown; the other was first.
+            # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
 
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        """See the port."""
+        """See `Store`."""
         deletions = {client_id: ClientChanges(one.cleared, one.deleted) for client_id, one in clients.items()}
-        with self._reaching(), self._writer.begin() as connection:
+        with self._translating_errors(), self._writer.begin() as connection:
             _lock_position(connection, partition)
             self._write_changes(connection, partition, deletions)
 
     def misconfiguration(self) -> str | None:
-        """See the port."""
-        with self._reaching():
+        """See `Store`."""
+        with self._translating_errors():
             return sql_engine.misconfiguration(self._engine, self._shown_url)
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
-        """See the port."""
+        """See `Store`."""
         since = self._since_ms()
         key = {"kafka_partition": partition, "client_id": client_id}
         messages = (
@@ -93,44 +93,44 @@ class SqlStore:
             .filter_by(**key)
             .order_by(MESSAGES.c.log_offset)
         )
-        with self._reaching(), self._reader.begin() as connection:
+        with self._translating_errors(), self._reader.begin() as connection:
             position = _position(connection, partition, select(SEEN).filter_by(**key))
             received = set(connection.scalars(select(RECEIVED.c.log_offset).filter_by(**key)))
             rows = connection.execute(messages).all()
         return ClientBacklog(
-            # Not told to the database: it might take that for a reason to read by the index of times.
+            # Filtered here: with a WHERE clause, the planner might choose the timestamp index.
             [StoredMessage(offset, value, headers) for offset, at, value, headers in rows if at >= since],
             received,
             position,
         )
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """See the port."""
+        """See `Store`."""
         key = {"kafka_partition": partition, "client_id": client_id}
-        # As in `backlog`, no condition on the time: a row's own column decides whether it counts.
+        # As in `backlog`, keep the timestamp out of the WHERE clause.
         messages = select(func.count(case((MESSAGES.c.stored_at_ms >= self._since_ms(), 1)))).filter_by(**key)
         received = select(func.count()).select_from(RECEIVED).filter_by(**key)
-        stands = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition)
-        with self._reaching(), self._reader.begin() as connection:
+        stored = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition)
+        with self._translating_errors(), self._reader.begin() as connection:
             return WaitingCounts(
-                connection.scalar(messages) or 0, connection.scalar(received) or 0, connection.scalar(stands)
+                connection.scalar(messages) or 0, connection.scalar(received) or 0, connection.scalar(stored)
             )
 
     def drop_expired(self) -> int:
-        """See the port."""
+        """See `Store`."""
         before = int(self._since_ms())
-        with self._reaching(), sql_engine.begin_slow(self._writer) as connection:
+        with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.stored_at_ms < before)).rowcount
 
     def counts(self) -> StoreCounts:
-        """See the port."""
+        """See `Store`."""
         of_clients = (
             select(func.count().label("messages"))
             .select_from(MESSAGES)
             .group_by(MESSAGES.c.kafka_partition, MESSAGES.c.client_id)
             .subquery()
         )
-        with self._reaching(), sql_engine.begin_slow(self._reader) as connection:
+        with self._translating_errors(), sql_engine.begin_slow(self._reader) as connection:
             clients, messages = connection.execute(
                 select(func.count(), func.sum(of_clients.c.messages)).select_from(of_clients)
             ).one()
@@ -138,7 +138,7 @@ class SqlStore:
         return StoreCounts(clients, int(messages or 0), int(dropped or 0))
 
     def close(self) -> None:
-        """See the port."""
+        """See `Store`."""
         self._engine.dispose()
 
     def _since_ms(self) -> float:
@@ -148,7 +148,7 @@ class SqlStore:
     def _write_changes(
         self, connection: Connection, partition: int, clients: Mapping[str, ClientChanges]
     ) -> None:
-        """In the order that `ClientChanges` asks for: cleared, deleted, received, added."""
+        """Apply changes in the order that `ClientChanges` requires: cleared, deleted, received, added."""
         cleared: Rows = []
         gone: Rows = []
         received: Rows = []
@@ -174,10 +174,9 @@ class SqlStore:
         _execute(connection, insert(MESSAGES), added)
 
     def _drop_oldest(self, connection: Connection, partition: int, batch: PartitionBatch) -> int:
-        """One statement for each client: it walks the primary key, whatever a database believes of the table's size.
+        """Enforce the limit with one statement per client, which uses the primary key even with stale statistics.
 
-        PostgreSQL, asked to count 500 clients at once, read all of a table that had grown since its last statistics:
-        49 s in one batch.
+        Counting 500 clients in one statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
         """
         grown: Rows = [{"client": client_id} for client_id, changes in batch.clients.items() if changes.added]
         if not grown:
@@ -209,7 +208,7 @@ class SqlStore:
             self._operations += len(parameters) if many else 1
 
     @contextmanager
-    def _reaching(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         try:
             yield
         except exc.IntegrityError:
@@ -224,7 +223,7 @@ def _execute(connection: Connection, statement: Any, rows: Rows) -> None:
 
 
 def _lock_position(connection: Connection, partition: int) -> int | None:
-    """Where the partition stands, for this transaction alone until it ends."""
+    """Lock the partition's position until the transaction ends, and return its next offset."""
     locked = select(POSITIONS.c.next_offset).filter_by(kafka_partition=partition).with_for_update()
     next_offset: int | None = connection.scalar(locked)
     return next_offset

@@ -1,4 +1,4 @@
-"""Connections to SQLite and PostgreSQL, with their tables up to date, and the two kinds of transaction."""
+"""SQLite and PostgreSQL engines: connection setup, migrations and transaction isolation."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from sqlalchemy.engine import URL
 
 from stores.errors import StoreUnavailableError, StoreUrlError
 
-_MIGRATION_LOCK = 0x51_CE  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
+_MIGRATION_LOCK = 0x51_CE  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 _WAIT_SECONDS = 30  # for another writer of the same file
 _SOCKET_TIMEOUT = 30
-"""Seconds that PostgreSQL may stay silent, unless the URL has `socket_timeout`. A batch's statements take far less."""
+"""PostgreSQL read timeout in seconds, unless the URL sets `socket_timeout`. A batch's statements take far less."""
 _SLOW_SECONDS = 3_600
-"""The same for statements that scan a table."""
+"""The read timeout for statements that scan a table."""
 _migrating = threading.Lock()
-"""Alembic keeps the migration that runs in variables of its modules, so a process can run one at a time."""
+"""Alembic uses module-level state, so a process can run only one migration at a time."""
 
 
 def create(
@@ -36,17 +36,17 @@ def create(
     scripts: Traversable | None = None,
     lock: int = _MIGRATION_LOCK,
 ) -> Engine:
-    """An engine on a database whose tables are up to date.
+    """Create an engine and apply pending migrations.
 
     Args:
-        url: The database's.
-        shown_url: The same without password.
-        scripts: Alembic's folder; by default that of the store of persistent sessions. It may lie in an archive.
-        lock: What all who work with these tables take for PostgreSQL's advisory lock.
+        url: The database URL.
+        shown_url: The URL without its password.
+        scripts: The Alembic script directory, possibly inside a wheel; defaults to the session store's.
+        lock: The PostgreSQL advisory lock key for this schema's migrations.
 
     Raises:
-        StoreUrlError: The URL cannot be read, or its driver is not installed.
-        StoreUnavailableError: The database does not answer.
+        StoreUrlError: The URL is invalid, or its driver is not installed.
+        StoreUnavailableError: The database is unavailable.
     """
     try:
         parsed = parse_url(url)
@@ -54,7 +54,7 @@ def create(
     except ModuleNotFoundError as error:
         raise StoreUrlError(f"{shown_url} needs {error.name}: install sluicemq[postgresql]") from error
     except (exc.ArgumentError, ValueError) as error:
-        raise StoreUrlError(f"the store's URL {shown_url} cannot be read: {error}") from error
+        raise StoreUrlError(f"invalid store URL {shown_url}: {error}") from error
     try:
         migrate(engine, scripts or files("stores.migrations"), lock)
     except exc.SQLAlchemyError as error:
@@ -64,10 +64,10 @@ def create(
 
 
 def parse_url(url: str) -> URL:
-    """A database's URL, with the driver that we have for PostgreSQL.
+    """Parse a database URL, selecting psycopg for PostgreSQL.
 
     Raises:
-        ArgumentError, ValueError: It cannot be read.
+        ArgumentError, ValueError: The URL is invalid.
     """
     parsed = make_url(url)
     return parsed.set(drivername="postgresql+psycopg") if parsed.drivername == "postgresql" else parsed
@@ -75,24 +75,24 @@ def parse_url(url: str) -> URL:
 
 def _sqlite(url: URL) -> Engine:
     if not url.database or url.database == ":memory:":
-        raise StoreUrlError("a store in SQLite needs a file: write sqlite:///store.db")
+        raise StoreUrlError("an SQLite store needs a file: use a URL such as sqlite:///store.db")
     if not (folder := Path(url.database).parent).is_dir():
-        raise StoreUrlError(f"the folder {folder} of the store's file does not exist: make it")
-    # Where the last transactions are lost, the position goes back with them, and the sink reads on from there.
+        raise StoreUrlError(f"the store directory {folder} does not exist: create it")
+    # Losing the last transactions is safe: the position rolls back with them, and the sink replays from there.
     return sqlite(url, "NORMAL")
 
 
 def reading(engine: Engine) -> Engine:
-    """The engine for transactions that see one state of the database throughout."""
+    """The engine for transactions that read from one snapshot."""
     if engine.dialect.name == "sqlite":
-        return engine  # a deferred transaction is such a one
+        return engine  # a deferred transaction already does
     return engine.execution_options(isolation_level="REPEATABLE READ")
 
 
 def writing(engine: Engine) -> Engine:
-    """The engine for transactions that a lock orders; in SQLite they take the file's from their beginning.
+    """The engine for transactions serialized by a lock. SQLite takes its write lock at BEGIN.
 
-    PostgreSQL's see the newest state in each statement: what a transaction waited for must not be hidden from it.
+    PostgreSQL uses READ COMMITTED, so that a transaction sees the changes of the one it waited for.
     """
     if engine.dialect.name == "sqlite":
         return engine.execution_options(sluicemq_begin="BEGIN IMMEDIATE")
@@ -100,7 +100,7 @@ def writing(engine: Engine) -> Engine:
 
 
 def reason(error: exc.SQLAlchemyError) -> str:
-    """What the driver said, in its first line; SQLAlchemy's own text would show the statement's values."""
+    """The first line of the driver's error; SQLAlchemy's own message would expose the statement's parameters."""
     cause = error.orig if isinstance(error, exc.DBAPIError) and error.orig else error
     return (str(cause).splitlines() or [type(cause).__name__])[0]
 
@@ -148,7 +148,7 @@ def postgresql(url: URL, **options: Any) -> Engine:
     if not seconds.isdecimal() or not int(seconds):
         raise ValueError("socket_timeout must be a whole number of seconds, at least 1")
     url = url.difference_update_query(["socket_timeout"])
-    # Each connection is tried before it is used, as those in the pool die with the server.
+    # Pre-ping, since a server restart breaks pooled connections.
     engine = create_engine(url, pool_pre_ping=True, pool_timeout=_WAIT_SECONDS, **options)
 
     @event.listens_for(engine, "do_connect")
@@ -159,21 +159,20 @@ def postgresql(url: URL, **options: Any) -> Engine:
 
 
 def sqlite(url: URL, synchronous: str, **options: Any) -> Engine:
-    """An engine on a file of SQLite, for `reading` and `writing`.
+    """Create an SQLite engine for use with `reading` and `writing`.
 
     Args:
-        url: The file's.
-        synchronous: `FULL`: what is committed outlives a crash of the machine. `NORMAL`: the last transactions may be
-            lost by it, each as a whole.
-        options: `create_engine`'s.
+        url: The database URL.
+        synchronous: With `FULL`, commits survive a machine crash; with `NORMAL`, the last ones may roll back.
+        options: Passed to `create_engine`.
     """
     engine = create_engine(url, connect_args={"timeout": _WAIT_SECONDS}, **options)
 
     @event.listens_for(engine, "connect")
     def set_up(connection: Any, _: Any) -> None:
-        # Python's module would begin transactions itself, and none for reads.
+        # Disable sqlite3's implicit transactions, which do not cover reads.
         connection.isolation_level = None
-        _keep_log_ahead(connection, Path(str(url.database)).parent)
+        _enable_wal(connection, Path(str(url.database)).parent)
         connection.execute(f"PRAGMA synchronous={synchronous}")
 
     @event.listens_for(engine, "begin")
@@ -183,10 +182,10 @@ def sqlite(url: URL, synchronous: str, **options: Any) -> Engine:
     return engine
 
 
-def _keep_log_ahead(connection: Any, folder: Path) -> None:
-    """Let readers and a writer not wait for one another. The files that this adds take the database's mode.
+def _enable_wal(connection: Any, folder: Path) -> None:
+    """Enable WAL, so that readers and the writer do not block each other. Its files inherit the database's mode.
 
-    SQLite does not wait for others where it changes the mode of a file, but fails; so those who open it take turns.
+    Changing the journal mode fails under contention instead of waiting, hence the directory lock.
     """
     descriptor = os.open(folder, os.O_RDONLY)
     try:
@@ -197,12 +196,12 @@ def _keep_log_ahead(connection: Any, folder: Path) -> None:
 
 
 def migrate(engine: Engine, scripts: Traversable, lock: int) -> None:
-    """Bring the tables up to date; several processes and threads may try at once, as gateways and sinks start together.
+    """Apply pending migrations. Safe across processes and threads, since gateways and sinks start together.
 
     Args:
         engine: The database.
-        scripts: Alembic's folder, which may lie in an archive.
-        lock: What all who work with these tables take for PostgreSQL's advisory lock.
+        scripts: The Alembic script directory, possibly inside a wheel.
+        lock: The PostgreSQL advisory lock key for this schema's migrations.
     """
     config = Config()
     with _migrating, _in_folder(scripts) as folder, begin_slow(writing(engine)) as connection:
@@ -215,7 +214,7 @@ def migrate(engine: Engine, scripts: Traversable, lock: int) -> None:
 
 @contextmanager
 def _in_folder(scripts: Traversable) -> Iterator[Path]:
-    """The scripts as files: Alembic reads folders, and executors import us from the wheel that they were sent."""
+    """Extract the scripts if needed: Alembic requires a directory, but Spark executors import from a wheel."""
     if isinstance(scripts, Path):
         yield scripts
         return
@@ -226,9 +225,9 @@ def _in_folder(scripts: Traversable) -> Iterator[Path]:
 
 def _copy(source: Traversable, target: Path) -> None:
     for entry in source.iterdir():
-        place = target / entry.name
+        path = target / entry.name
         if entry.is_dir():
-            place.mkdir()
-            _copy(entry, place)
+            path.mkdir()
+            _copy(entry, path)
         else:
-            place.write_bytes(entry.read_bytes())
+            path.write_bytes(entry.read_bytes())

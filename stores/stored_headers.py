@@ -1,7 +1,6 @@
-"""Headers of a stored message as text: a JSON array of [name, value] in order, names may repeat.
+"""Stored message headers: an ordered JSON array of [name, value], in which names may repeat.
 
-A value's bytes stand as the characters of the same numbers (ISO 8859-1), so ASCII can be read as it is, and any bytes
-come back as they were.
+Values are decoded as ISO 8859-1, so ASCII stays readable and arbitrary bytes round-trip.
 """
 
 from __future__ import annotations
@@ -9,11 +8,11 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-_read = json.JSONDecoder().decode  # what json.loads comes to, at half the cost for so short a text
+_read = json.JSONDecoder().decode  # twice as fast as json.loads on short input
 
 
 def encode(headers: Sequence[tuple[str, bytes | None]]) -> str:
-    """Headers as text; ASCII only, which no database's character set can hurt."""
+    """Encode headers as ASCII text, which is safe in any database encoding."""
     return json.dumps(
         [(name, None if value is None else value.decode("latin-1")) for name, value in headers],
         separators=(",", ":"),
@@ -21,5 +20,5 @@ def encode(headers: Sequence[tuple[str, bytes | None]]) -> str:
 
 
 def decode(text: str) -> list[tuple[str, bytes | None]]:
-    """What `encode` was given."""
+    """The inverse of `encode`."""
     return [(name, None if value is None else value.encode("latin-1")) for name, value in _read(text)]

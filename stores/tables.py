@@ -1,4 +1,4 @@
-"""The SQL tables as they are now; `stores/migrations` is how they came about, docs/persistence.md what they hold."""
+"""The current SQL schema of the session store (docs/persistence.md); changes need a migration."""
 
 from __future__ import annotations
 

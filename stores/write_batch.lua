@@ -1,11 +1,11 @@
--- Writes one batch of one partition, all or nothing: Redis runs a script alone, and replicates it as one transaction.
+-- Writes one batch of one partition atomically: Redis runs a script in isolation and replicates it as one transaction.
 --
 -- KEYS: position, seen, then for each client its messages and its received marks. All share one hash tag.
 -- ARGV: where the batch begins and ends (next offsets, '-' for none), marks, now (ms), TTL (ms), limit of messages,
 --       whether any message is added (1 or 0), number of seen lines, then (client id, line) each;
 --       then for each client: cleared ('-' for none), and three counted lists: deleted, received, added, where
 --       an added message takes three values: offset, headers, value.
--- Returns: 'written', dropped messages, commands issued; or 'stale' and where the store stands.
+-- Returns: 'written', dropped messages, commands issued; or 'stale' and the stored position.
 
 local commands, at = 0, 0
 
@@ -51,7 +51,7 @@ for key = 3, #KEYS, 2 do
   end
   for _ = 1, tonumber(take()) do
     local offset = take()
-    -- What is done with is either still a message or already a mark.
+    -- An acknowledged offset is either a message or a PUBREC marker.
     if call('XDEL', messages, offset .. '-1') == 0 then
       call('ZREM', received, offset)
     end

@@ -1,13 +1,13 @@
-"""The archive: all messages of `tbmq.msg.all` by date and hour, each once, whatever dies when.
+"""The archive: every message of `tbmq.msg.all` exactly once, partitioned by date and hour.
 
-records      which records are archived, and their columns
-folder       the files of an archive, on any file system that Spark reaches
-commits      which of these files are the archive, and how much of Kafka they hold: one small file a commit
-offsets      what of Kafka a batch covers
-staging      files on their way: written where nobody looks, then moved
-destination  batches, as the supervisor sees them
-parquet      into files and commits
-compaction   the small files of an hour into large ones, and what nobody needs any more out of the way
-delta        or into a table of Delta Lake, whose log is the commits and whose business compaction is
-job          the process
+records      record selection and columns
+folder       file access on any file system that Spark supports
+commits      the commit log: data files and Kafka offsets, one small file per commit
+offsets      the offset range of a batch
+staging      writes files to a hidden directory, then moves them into place
+destination  the supervisor's interface to an archive
+parquet      the Parquet backend
+compaction   merges each hour's small Parquet files
+delta        the Delta Lake backend, which has its own log and compaction
+job          the entry point
 """

@@ -1,12 +1,11 @@
-"""Which files are the archive: a commit names all of them, and how much of Kafka they hold.
+"""The archive's commit log. Each commit lists all data files and the Kafka offsets they cover.
 
-A commit is one file in `_spark_metadata`, in the form that Spark's own file sink writes and every Spark reads: whoever
-reads the archive with Spark sees the files of one commit, however many others lie beside them. One entry is ours: it
-names a file in `_archive` as if it were a folder, which Spark passes over. That file has the positions in Kafka, and
-which files earlier commits have left out, as somebody may still be reading them.
+A commit is one file in `_spark_metadata`, in the format of Spark's file sink, so Spark readers see only committed
+files. One extra entry, marked as a directory so that Spark skips it, points to a file in `_archive`. That file holds
+the offsets and the superseded files, which readers may still be using.
 
-Files are announced, in `_archive` too, before they are moved to their places. So what a crash leaves behind is known,
-and is cleaned away later. Nothing here is ever changed, only added, and a commit's number can be taken once.
+Before data files are moved into place, they are listed in an intent file in `_archive`, so orphans can be deleted
+after a crash. Files are immutable, and only one writer can take a commit number.
 """
 
 from __future__ import annotations
@@ -18,14 +17,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sinks.archive.folder import Folder, TakenError
+from sinks.archive.folder import AlreadyExistsError, Folder
 
 STAGING = "_staging"
-"""Where files are written, out of everybody's sight."""
-_LOG, _NOTES = "_spark_metadata", "_archive"
+"""The directory for uncommitted files; readers ignore it."""
+_LOG, _METADATA = "_spark_metadata", "_archive"
 _VERSION = "v1"
 KEPT_COMMITS = 10
-"""A reader lists the commits and then reads the newest: it must not be gone by then. Spark wants the last two."""
+"""A commit must survive between a reader's listing and its read. Spark needs the last two."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,13 +32,13 @@ class DataFile:
     """A file with rows of one hour."""
 
     path: str
-    """Below the archive's folder: `date=…/hour=…/name`."""
+    """Relative to the archive: `date=…/hour=…/name`."""
     size: int
     modified_ms: int
 
     @property
     def hour(self) -> str:
-        """The folder that it is in."""
+        """The file's partition directory."""
         return self.path.rpartition("/")[0]
 
 
@@ -52,22 +51,22 @@ class Snapshot:
     positions: Mapping[int, int] = field(default_factory=dict)
     """Kafka partition → its next offset."""
     left_out: Mapping[str, int] = field(default_factory=dict)
-    """Path of a file that is no part of the archive any more → since when, ms since 1970."""
+    """Path of a superseded file → when it was superseded, in epoch milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
-    """What is about to be committed; its files may be at their places already."""
+class Intent:
+    """Files about to be committed; they may already be in place."""
 
     path: str
     added: tuple[DataFile, ...]
 
 
 class Commits:
-    """The commits of one archive. Several processes may add to them."""
+    """One archive's commit log; safe for concurrent writers."""
 
     def __init__(self, folder: Folder, clock: Callable[[], float] = time.time) -> None:
-        """`clock`: seconds since 1970."""
+        """`clock` returns epoch seconds."""
         self._folder = folder
         self._clock = clock
 
@@ -78,31 +77,31 @@ class Commits:
             if not numbers:
                 return Snapshot()
             text = self._folder.read(_commit_path(numbers[-1]))
-            if text is not None:  # else it was removed as an old one since the listing: there are newer ones
+            if text is not None:  # otherwise it was cleaned up after the listing, and newer commits exist
                 return self._decode(numbers[-1], text)
 
-    def announce(self, added: Sequence[DataFile]) -> Note:
-        """Note which files are about to be moved to their places."""
-        note = Note(f"{_NOTES}/{uuid.uuid4().hex}.json", tuple(added))
+    def announce(self, added: Sequence[DataFile]) -> Intent:
+        """Record the intent to move these files into place."""
+        intent = Intent(f"{_METADATA}/{uuid.uuid4().hex}.json", tuple(added))
         paths = [file.path for file in added]
-        self._folder.create(note.path.replace(".json", ".intent"), json.dumps({"added": paths}))
-        return note
+        self._folder.create(intent.path.replace(".json", ".intent"), json.dumps({"added": paths}))
+        return intent
 
     def commit(
-        self, base: Snapshot, note: Note, left_out: Iterable[str] = (), positions: Mapping[int, int] | None = None,
+        self, base: Snapshot, intent: Intent, left_out: Iterable[str] = (), positions: Mapping[int, int] | None = None,
         forgotten: Iterable[str] = (),
     ) -> Snapshot:  # fmt: skip
-        """Make a commit that follows on `base`.
+        """Write the commit that follows `base`.
 
         Args:
-            base: The newest commit.
-            note: What it adds.
-            left_out: Files that are no part of it any more.
-            positions: Where Kafka's partitions stand; None: as in `base`.
-            forgotten: Of those left out earlier, what is deleted by now.
+            base: The latest commit.
+            intent: The files to add.
+            left_out: The files that they supersede.
+            positions: The next offset of each partition; None keeps those of `base`.
+            forgotten: Superseded files that have since been deleted.
 
         Raises:
-            TakenError: `base` is not the newest commit.
+            AlreadyExistsError: `base` is not the latest commit.
         """
         now = int(self._clock() * 1_000)
         gone = set(left_out)
@@ -110,29 +109,28 @@ class Commits:
         waiting = {**base.left_out, **dict.fromkeys(gone, now)}
         for path in forgotten:
             waiting.pop(path, None)
-        made = Snapshot(base.number + 1, kept + note.added, dict(positions or base.positions), waiting)
+        made = Snapshot(base.number + 1, kept + intent.added, dict(positions or base.positions), waiting)
         details = {"positions": made.positions, "left_out": made.left_out}
-        # Another attempt under the same note has the same number only if nothing was committed in between.
-        details_path = note.path.replace(".json", f"-{made.number}.json")
+        # A retry of this intent reuses the number only if nothing was committed in between.
+        details_path = intent.path.replace(".json", f"-{made.number}.json")
         self._folder.create(details_path, json.dumps(details))
         self._folder.create(_commit_path(made.number), self._encode(made, details_path))
         return made
 
-    def withdraw(self, note: Note) -> None:
-        """Remove what a note has announced, which was not committed."""
-        for file in note.added:
+    def withdraw(self, intent: Intent) -> None:
+        """Delete an uncommitted intent and its files."""
+        for file in intent.added:
             self._folder.delete(file.path)
-        self._folder.delete(note.path.replace(".json", ".intent"))
+        self._folder.delete(intent.path.replace(".json", ".intent"))
 
     def clean(self, grace_seconds: float) -> set[str]:
-        """Delete what nobody needs any more: old commits, files left out, and what crashes have left behind.
+        """Delete old commits, superseded files and orphans.
 
         Args:
-            grace_seconds: How long what is left out stays, for those who read it; and how long what is not committed
-                is held for the beginning of a commit.
+            grace_seconds: How long to keep superseded files for readers, and uncommitted files for their writer.
 
         Returns:
-            The files left out that are deleted.
+            The superseded files that were deleted.
         """
         snapshot = self.latest()
         before_ms = int((self._clock() - grace_seconds) * 1_000)
@@ -143,7 +141,7 @@ class Commits:
         for number in self._numbers()[:-KEPT_COMMITS]:
             self._folder.delete(_commit_path(number))
         kept = set(self._numbers())
-        for found in [*self._folder.list(_NOTES), *self._folder.list(STAGING)]:
+        for found in [*self._folder.list(_METADATA), *self._folder.list(STAGING)]:
             if found.modified_ms > before_ms or _number_of(found.path) in kept:
                 continue
             if found.path.endswith(".intent"):
@@ -175,9 +173,9 @@ class Commits:
         return json.dumps(entry)
 
     def _decode(self, number: int, text: str) -> Snapshot:
-        details: dict[str, Any] = json.loads(self._folder.read(self._note_of(text)) or "{}")
+        details: dict[str, Any] = json.loads(self._folder.read(self._details_path(text)) or "{}")
         entries = [json.loads(line) for line in text.splitlines()[1:]]
-        # By their ends: an archive that was moved to another place names the old one until its next commit.
+        # Use path suffixes: a relocated archive lists its old location until the next commit.
         files = tuple(
             DataFile("/".join(entry["path"].split("/")[-3:]), entry["size"], entry["modificationTime"])
             for entry in entries
@@ -186,9 +184,9 @@ class Commits:
         positions = {int(partition): offset for partition, offset in details["positions"].items()}
         return Snapshot(number, files, positions, details["left_out"])
 
-    def _note_of(self, text: str) -> str:
+    def _details_path(self, text: str) -> str:
         first = json.loads(text.splitlines()[1])
-        return f"{_NOTES}/{first['path'].rpartition('/')[2]}"
+        return f"{_METADATA}/{first['path'].rpartition('/')[2]}"
 
 
 def _commit_path(number: int) -> str:
@@ -196,9 +194,9 @@ def _commit_path(number: int) -> str:
 
 
 def _number_of(details_path: str) -> int | None:
-    """The commit that a file of details was written for."""
+    """The commit number of a details file; None for other files."""
     number = details_path.removesuffix(".json").rpartition("-")[2]
     return int(number) if details_path.endswith(".json") and number.isdecimal() else None
 
 
-__all__ = ["KEPT_COMMITS", "Commits", "DataFile", "Note", "Snapshot", "TakenError"]
+__all__ = ["KEPT_COMMITS", "AlreadyExistsError", "Commits", "DataFile", "Intent", "Snapshot"]

@@ -1,7 +1,7 @@
-"""The small files of an hour that is over into large ones.
+"""Merges the small files of completed hours.
 
-A compaction is a commit as any: it names the large files instead of the small ones, which stay for a while for those
-who are reading them. So a reader sees one or the other, and a compaction that is killed has changed nothing.
+Compaction is an ordinary commit that replaces small files with large ones; the small ones remain for a grace period.
+Readers see one set or the other, and an interrupted compaction has no effect.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from pyspark.sql import SparkSession
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
 from sinks.archive.commits import Commits, DataFile, Snapshot
-from sinks.archive.folder import Folder, TakenError
+from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.records import RAW_COLUMNS
 from sinks.archive.staging import move_staged, write_staged
 
@@ -26,64 +26,64 @@ _HOUR_SECONDS = 3_600
 
 @dataclass(frozen=True, slots=True)
 class CompactionSettings:
-    """When and how far files are put together."""
+    """Compaction timing and file size."""
 
     target_bytes: int = 128 << 20
-    """About as large as a file is to be. One of half the size or more is left as it is."""
+    """Approximate output file size. Files of at least half this size are not compacted."""
     settle_seconds: float = 600.0
-    """How long after its end an hour still gathers. What comes later is put together later."""
+    """Delay between the end of an hour and its compaction. Late files are compacted in a later run."""
     grace_seconds: float = 3_600.0
-    """How long files that were put together stay, for those who are reading them."""
+    """How long superseded files are kept for running readers."""
     clock: Callable[[], float] = time.time
-    """Seconds since 1970."""
+    """Returns epoch seconds."""
 
 
 def compact_hours(
     spark: SparkSession, folder: Folder, commits: Commits, settings: CompactionSettings,
     deleted: Collection[str] = (),
 ) -> int:  # fmt: skip
-    """Compact every hour that is over and has several small files, one after the other.
+    """Compact each completed hour that has more than one small file.
 
     Args:
         spark: The session.
-        folder: The archive's.
-        commits: Its commits.
-        settings: When and how far.
-        deleted: Files left out that are deleted by now; they are forgotten.
+        folder: The archive directory.
+        commits: Its commit log.
+        settings: Timing and file size.
+        deleted: Superseded files that have been deleted and need no more tracking.
 
     Returns:
-        How many files were put together.
+        The number of input files merged.
     """
     compacted = 0
-    for small in _wanting(commits.latest(), settings):
+    for small in _candidates(commits.latest(), settings):
         count = math.ceil(sum(file.size for file in small) / settings.target_bytes)
         day, hour = (part.partition("=")[2] for part in small[0].hour.split("/"))
         records = (
             spark.read.parquet(*(folder.absolute(file.path) for file in small))
             .select(*RAW_COLUMNS, F.lit(day).alias("date"), F.lit(hour).alias("hour"))
             .coalesce(count)
-            # So that the statistics of each part of a file tell which offsets are in it.
+            # Sorted so that row group statistics can prune by offset.
             .sortWithinPartitions("partition", "offset")
         )
         staged = write_staged(records, folder)
-        note = commits.announce([file for _, file in staged])
+        intent = commits.announce([file for _, file in staged])
         move_staged(staged, folder)
         left_out = {file.path for file in small}
         while True:
             base = commits.latest()
             if not left_out <= {file.path for file in base.files}:
-                commits.withdraw(note)  # another one has compacted this hour
+                commits.withdraw(intent)  # another process compacted this hour
                 break
             try:
-                commits.commit(base, note, left_out, forgotten=deleted)
-            except TakenError:
+                commits.commit(base, intent, left_out, forgotten=deleted)
+            except AlreadyExistsError:
                 continue
             compacted += len(small)
             break
     return compacted
 
 
-def _wanting(snapshot: Snapshot, settings: CompactionSettings) -> Iterator[list[DataFile]]:
+def _candidates(snapshot: Snapshot, settings: CompactionSettings) -> Iterator[list[DataFile]]:
     """The small files of each hour that has several."""
     before = settings.clock() - settings.settle_seconds
     small = (file for file in snapshot.files if file.size < settings.target_bytes / 2)
@@ -96,6 +96,6 @@ def _wanting(snapshot: Snapshot, settings: CompactionSettings) -> Iterator[list[
 
 
 def _ends_at(hour: str) -> float:
-    """When an hour is over, in seconds since 1970, by its folder's name."""
+    """The end of a partition directory's hour, in epoch seconds."""
     begins = datetime.strptime(hour, "date=%Y-%m-%d/hour=%H").replace(tzinfo=UTC)
     return begins.timestamp() + _HOUR_SECONDS

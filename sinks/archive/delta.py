@@ -1,13 +1,13 @@
-"""The archive as a table of Delta Lake, where Spark has that: its log is the commits.
+"""The archive as a Delta Lake table.
 
-Each commit tells how far the table has the log of Kafka (`userMetadata`), and carries a number that no later one may
-have (`txnVersion`): the sum of the offsets that its batch begins at. So
+Each commit holds its Kafka end offsets (`userMetadata`) and an idempotency version (`txnVersion`), which is the sum of
+the batch's start offsets.
 
-killed before the commit                → the table has nothing of the batch; its files go with Delta's VACUUM
-killed after the commit                 → the positions are its own, so the next query begins behind it
-another one writes to the same archive  → of two commits from the same place Delta drops the second without a word; the
-                                          positions then are not those of the second, which begins anew from there
-compacted meanwhile                     → Delta lets both commits stand, as an append reads nothing
+crash before the commit  → the table is unchanged; VACUUM deletes the batch's files
+crash after the commit   → the next query resumes from the committed offsets
+concurrent writer        → Delta silently ignores a second commit from the same offsets; that writer detects the
+                           mismatch and restarts from the table's offsets
+concurrent compaction    → no conflict, since an append reads nothing
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ from sinks.errors import DeltaMissingError, ForeignTableError
 _POSITIONS = "sluicemq-positions"
 _APPLICATION = "sluicemq-archive"
 _RECENT = 20
-"""In so many of the newest commits there is one of ours, but for a table that others change a lot."""
+"""Commits to search for offsets before the full history; enough unless others change the table often."""
 _VACUUM_SECONDS = 86_400.0
-"""It lists the whole folder, so once a day."""
+"""Only daily, since VACUUM lists the whole directory."""
 
 
 class DeltaArchive:
-    """See the protocol, `sinks.archive.destination.Archive`."""
+    """Implements `sinks.archive.destination.Archive`."""
 
-    def __init__(self, spark: SparkSession, place: str, compaction: CompactionSettings) -> None:
-        """Open the table in `place`, a path or URI; made with the first batch.
+    def __init__(self, spark: SparkSession, location: str, compaction: CompactionSettings) -> None:
+        """Open the table at a path or URI; the first batch creates it.
 
         Raises:
             DeltaMissingError: Spark has no Delta Lake.
@@ -47,30 +47,30 @@ class DeltaArchive:
         if not is_available(spark):
             raise DeltaMissingError(DELTA_PACKAGE)
         self._spark = spark
-        self._folder = Folder(spark, place)
-        self._place = self._folder.absolute("").rstrip("/")
-        self._table = "delta.`{}`".format(self._place.replace("`", "``"))
+        self._folder = Folder(spark, location)
+        self._location = self._folder.absolute("").rstrip("/")
+        self._table = "delta.`{}`".format(self._location.replace("`", "``"))
         self._compaction = compaction
         self._vacuumed_at: float | None = None
-        self._is_there = False
+        self._table_exists = False
         spark.conf.set("spark.databricks.delta.optimize.maxFileSize", str(compaction.target_bytes))
         spark.conf.set("spark.databricks.delta.optimize.minFileSize", str(compaction.target_bytes // 2))
 
     def positions(self) -> dict[int, int]:
-        """See the protocol. Of the newest commit that tells; compaction, and other people's commits, do not.
+        """The offsets of the latest commit that has any; compactions and other writers' commits have none.
 
         Raises:
-            ForeignTableError: None does.
+            ForeignTableError: No commit has offsets.
         """
         if not self._exists():
             return {}
         for limit in (f" LIMIT {_RECENT}", ""):
             history = self._spark.sql(f"DESCRIBE HISTORY {self._table}{limit}")
-            told = history.where(history["userMetadata"].contains(_POSITIONS))
-            if newest := told.orderBy("version", ascending=False).first():
+            with_offsets = history.where(history["userMetadata"].contains(_POSITIONS))
+            if newest := with_offsets.orderBy("version", ascending=False).first():
                 found = json.loads(newest["userMetadata"])[_POSITIONS]
                 return {int(partition): offset for partition, offset in found.items()}
-        raise ForeignTableError(self._place)
+        raise ForeignTableError(self._location)
 
     def append(self, records: DataFrame, begins: Mapping[int, int], ends: Mapping[int, int]) -> None:
         """See the protocol."""
@@ -82,20 +82,20 @@ class DeltaArchive:
             .option("userMetadata", json.dumps({_POSITIONS: dict(ends)}))
             .option("txnAppId", _APPLICATION)
             .option("txnVersion", str(sum(begins.values())))
-            .save(self._place)
+            .save(self._location)
         )
         check_begins(self.positions(), ends)
 
     def compact(self) -> int:
-        """Have Delta put the files of hours that are over together, and delete, once a day, what it needs no more.
+        """Run OPTIMIZE on completed hours, and VACUUM once a day.
 
-        How long it keeps files that were put together, for those who read them, is the table's own setting.
+        The table's own retention setting controls how long superseded files are kept.
         """
         if not self._exists():
             return 0
         over = time.gmtime(self._compaction.clock() - self._compaction.settle_seconds)
         today = time.strftime("%Y-%m-%d", over)
-        # Its commit tells no positions: an append may come in between, and then they would be the old ones.
+        # This commit carries no offsets: a concurrent append would make them stale.
         done = self._spark.sql(
             f"OPTIMIZE {self._table}"
             f" WHERE date < DATE'{today}' OR (date = DATE'{today}' AND hour < '{over.tm_hour:02}')"
@@ -108,9 +108,9 @@ class DeltaArchive:
         return int(row[0]) if row else 0
 
     def _exists(self) -> bool:
-        if not self._is_there:
-            self._is_there = any(found.path.endswith(".json") for found in self._folder.list(DELTA_LOG))
-        return self._is_there
+        if not self._table_exists:
+            self._table_exists = any(found.path.endswith(".json") for found in self._folder.list(DELTA_LOG))
+        return self._table_exists
 
 
 def is_available(spark: SparkSession) -> bool:

@@ -1,4 +1,4 @@
-"""The archive as the supervisor sees it; what it is made of, files or a table, is another's matter."""
+"""Adapts a Parquet or Delta archive to the supervisor's `Destination` interface."""
 
 from __future__ import annotations
 
@@ -21,29 +21,29 @@ _log = logging.getLogger(__name__)
 
 
 class Archive(Protocol):
-    """What records are added to, with how far it has the log, in one commit."""
+    """Storage that commits records and their Kafka offsets atomically."""
 
     def positions(self) -> dict[int, int]:
-        """The next offset of each Kafka partition that there is anything of."""
+        """The next offset of each archived Kafka partition."""
         ...
 
     def append(self, records: DataFrame, begins: Mapping[int, int], ends: Mapping[int, int]) -> None:
-        """Add records as they are archived: all that stands in the log from `begins` to `ends`, or nothing.
+        """Atomically append the records from `begins` to `ends`.
 
         Raises:
-            PositionLostError: The archive does not stand at `begins`.
+            PositionLostError: The archive is not at `begins`.
         """
         ...
 
     def compact(self) -> int:
-        """Put small files together, and delete what nobody needs any more; how many were put together."""
+        """Merge small files and delete obsolete ones; returns the number merged."""
         ...
 
 
 class ArchiveDestination:
-    """See the protocol, `sinks.destination.Destination`."""
+    """Implements `sinks.destination.Destination`."""
 
-    remedy = "give the archive of each Kafka a folder of its own"
+    remedy = "use a separate archive directory for each Kafka cluster"
 
     def __init__(self, archive: Archive, topic: str) -> None:
         """`topic`: the Kafka topic that is archived."""
@@ -65,14 +65,14 @@ class ArchiveDestination:
         """See the protocol; an archive has no server to misconfigure."""
 
     def tidy(self) -> None:
-        """Compact what is over."""
+        """Compact completed hours."""
         try:
             compacted = self._archive.compact()
-        except Exception as error:  # whatever Spark or a file system says: archiving goes on
-            _log.warning("the archive could not be compacted: %s", last_cause(str(error)))
+        except Exception as error:  # a failed compaction must not stop archiving
+            _log.warning("Cannot compact the archive: %s", last_cause(str(error)))
         else:
             if compacted:
-                _log.info("put %d files together", compacted)
+                _log.info("Compacted %d files", compacted)
 
     def close(self) -> None:
         """See the protocol."""
@@ -80,7 +80,7 @@ class ArchiveDestination:
 
 @dataclass
 class ArchiveWriter:
-    """See the protocol, `sinks.destination.Writer`."""
+    """Implements `sinks.destination.Writer`."""
 
     archive: Archive
     topic: str
@@ -88,20 +88,20 @@ class ArchiveWriter:
     progress: Progress
     stopping: threading.Event
     checkpoint: str = ""
-    """The query's; to be set before it starts."""
+    """The query's checkpoint directory; set it before the query starts."""
     failure: SinkError | None = None
 
     def __call__(self, batch: DataFrame, batch_id: int) -> None:
         """Write a batch; returns when it is committed.
 
         Raises:
-            PositionLostError: The archive does not stand where the batch begins.
+            PositionLostError: The batch does not start at the archive's offsets.
             BatchFailedError: Spark could not write it.
-            SinkStoppedError: The sink is to stop.
+            SinkStoppedError: The sink is stopping.
         """
         try:
             if self.stopping.is_set():
-                raise SinkStoppedError("the sink is to stop")
+                raise SinkStoppedError("the sink is stopping")
             self.progress.batches += 1
             begins = {partition: begin for partition, begin in self.known.items() if begin is not None}
             ends = batch_ends(self.checkpoint, batch_id, self.topic)
@@ -120,11 +120,11 @@ class ArchiveWriter:
         self.progress.failure = None
 
 
-def check_begins(stands: Mapping[int, int], begins: Mapping[int, int]) -> None:
-    """Check that an archive stands where a batch begins.
+def check_begins(stored: Mapping[int, int], begins: Mapping[int, int]) -> None:
+    """Check that a batch starts at the archive's offsets.
 
     Raises:
-        PositionLostError: It does not.
+        PositionLostError: The offsets differ.
     """
-    if dict(stands) != dict(begins):
-        raise PositionLostError(f"the archive stands at {dict(stands)}, not at {dict(begins)}")
+    if dict(stored) != dict(begins):
+        raise PositionLostError(f"the archive is at offsets {dict(stored)}, expected {dict(begins)}")

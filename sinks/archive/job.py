@@ -1,7 +1,7 @@
-"""The archive's job: all messages of `tbmq.msg.all` by date and hour, as a Spark micro-batch query.
+"""The archive sink: all messages of `tbmq.msg.all` by date and hour, as a Spark micro-batch query.
 
-Run it with spark-submit, or as `python -m sinks.archive.job`; spark-defaults.conf has settings that it needs too. It
-prints `SINK STARTED` when the query runs; SIGTERM ends it in order. Its place in Kafka is in the archive alone.
+Run it with spark-submit or `python -m sinks.archive.job`; it needs the settings in spark-defaults.conf. It
+prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the archive.
 """
 
 from __future__ import annotations
@@ -31,23 +31,23 @@ from sinks.supervision import Supervisor
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
 DEFAULT_INTERVAL_MS = 60_000
-"""How long a batch gathers: each makes a file for each Kafka partition, and nobody waits for the archive."""
+"""Long, since each batch writes a file per Kafka partition and delivery does not depend on the archive."""
 OFFSETS_PER_BATCH = 2_000_000
-"""A batch's bound. Rows pass through to the files, so no memory depends on it."""
+"""Maximum batch size. Rows are streamed to files, so it does not affect memory."""
 TIDY_SECONDS = {ArchiveFormat.PARQUET: 60, ArchiveFormat.DELTA: 600}
-"""How often to look for hours that are over: a look at the newest commit, and a job of Spark's on the table's log."""
+"""How often to look for hours to compact. Parquet reads one commit; Delta needs a Spark job."""
 
 SPARK_SETTINGS: SparkSettings = {
-    # Rows of several hours come mixed where a backlog is archived; without it, each task would sort them first.
+    # A backlog interleaves rows of several hours; without this, each task would sort them first.
     "spark.sql.maxConcurrentOutputFileWriters": "24",
-    # A writer holds a row group until it is full: of 128 MiB, some at a time would take more than the heap.
+    # Each writer buffers a row group; several of the default 128 MiB would exhaust the heap.
     "spark.hadoop.parquet.block.size": str(32 << 20),
 }
 
 
 @dataclass(frozen=True)
 class Settings:
-    """What the command line says."""
+    """The parsed command line."""
 
     kafka: Kafka
     archive: str
@@ -61,31 +61,31 @@ class Settings:
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
-    """Read the command line."""
+    """Parse the command line."""
     parser = sink_parser("sinks.archive.job", "Archive all messages.", DEFAULT_INTERVAL_MS)
     default = CompactionSettings()
     parser.add_argument(
-        "--archive", required=True, metavar="DIR", help="its folder: a path, or a URI that Spark knows"
+        "--archive", required=True, metavar="DIR", help="archive directory: a path or URI that Spark supports"
     )
     parser.add_argument(
         "--format", choices=list(ArchiveFormat), default=ArchiveFormat.PARQUET,
-        help="files of Parquet, or a table of Delta Lake, where Spark has that",
+        help="Parquet files, or a Delta Lake table (requires the Delta jars)",
     )  # fmt: skip
     parser.add_argument(
         "--file-mib", type=int, default=default.target_bytes >> 20, metavar="N",
-        help="size up to which the files of an hour are put together when it is over",
+        help="target size of compacted files",
     )  # fmt: skip
     parser.add_argument(
         "--settle-seconds", type=int, default=int(default.settle_seconds), metavar="N",
-        help="how long after its end an hour still gathers",
+        help="delay between the end of an hour and its compaction",
     )  # fmt: skip
     parser.add_argument(
         "--grace-seconds", type=int, default=int(default.grace_seconds), metavar="N",
-        help="how long files that were put together stay for those who are reading them; Delta has its own setting",
+        help="how long files replaced by compaction are kept for running readers; Delta uses its own setting",
     )  # fmt: skip
     parser.add_argument(
         "--tidy-seconds", type=int, metavar="N",
-        help="how often to look for such hours; by default "
+        help="how often to look for hours to compact; default: "
         + ", ".join(f"{seconds} ({form})" for form, seconds in TIDY_SECONDS.items()),
     )  # fmt: skip
     given = parse_configured(parser, arguments, "archive")
@@ -102,7 +102,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
 
 
 def start_query(spark: SparkSession, settings: Settings, writer: Writer, checkpoint: str) -> StreamingQuery:
-    """Start a query from where the archive stands."""
+    """Start a query from the archive's offsets."""
     if isinstance(writer, ArchiveWriter):
         writer.checkpoint = checkpoint
     records = stream_log(spark, settings.kafka, settings.topics.publishes, writer.known, OFFSETS_PER_BATCH)
@@ -111,10 +111,10 @@ def start_query(spark: SparkSession, settings: Settings, writer: Writer, checkpo
 
 
 def open_archive(spark: SparkSession, settings: Settings) -> Archive:
-    """The archive in the form that is asked for.
+    """Open the archive in the configured format.
 
     Raises:
-        DeltaMissingError: It is to be a table of Delta Lake, which Spark has not.
+        DeltaMissingError: The format is Delta, but Spark lacks its jars.
     """
     made = DeltaArchive if settings.format == ArchiveFormat.DELTA else ParquetArchive
     return made(spark, settings.archive, settings.compaction)
@@ -135,7 +135,7 @@ def supervised(spark: SparkSession, settings: Settings, started: Callable[[], No
 
 
 def archive_sink(settings: Settings) -> Sink:
-    """The sink."""
+    """Define the archive sink."""
     needs = {**SPARK_SETTINGS, **DELTA_SETTINGS} if settings.format == ArchiveFormat.DELTA else SPARK_SETTINGS
     return Sink(
         ARCHIVE_SINK,

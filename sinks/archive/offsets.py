@@ -1,4 +1,4 @@
-"""What of Kafka a batch covers, from what Spark has written down before it began."""
+"""Reads a batch's Kafka offsets from Spark's offset log."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from sinks.errors import BatchFailedError
 
 
 def batch_ends(checkpoint: str, batch_id: int, topic: str) -> dict[int, int]:
-    """Each partition's end offset of a batch; it holds everything before, from where the last one ended.
+    """A batch's exclusive end offset in each partition.
 
-    The rows do not tell: their last ones may be probes, which are not archived, or there may be none at all.
+    The rows cannot provide it: a batch may be empty or end with probes, which are not archived.
 
     Args:
-        checkpoint: The query's, on this machine.
-        batch_id: As `foreachBatch` is told.
+        checkpoint: The query's local checkpoint directory.
+        batch_id: The id passed to `foreachBatch`.
         topic: The Kafka topic.
 
     Raises:
-        BatchFailedError: Spark has not written it down.
+        BatchFailedError: The offset log entry is missing or malformed.
     """
     try:
         # A version, then the query's metadata, then a line for each source: there is one.
@@ -27,5 +27,5 @@ def batch_ends(checkpoint: str, batch_id: int, topic: str) -> dict[int, int]:
         return {int(partition): end for partition, end in json.loads(source)[topic].items()}
     except (OSError, IndexError, KeyError, ValueError) as error:
         raise BatchFailedError(
-            f"Spark's checkpoint does not tell what batch {batch_id} covers: {error}"
+            f"cannot read the offsets of batch {batch_id} from Spark's checkpoint: {error}"
         ) from None

@@ -1,10 +1,10 @@
-"""The archive as Parquet files: a batch into files, to their places, and into a commit.
+"""The Parquet archive: each batch is staged, moved into place, then committed.
 
-killed while the files are written         → they lie in `_staging`, which nobody reads, until they are cleaned away
-killed while they are moved, or after that → no commit names them; cleaned away by the note that announced them
-killed after the commit                    → the positions are its own, so the next query begins behind it
-the checkpoint is lost                     → it always is: the positions alone say where to begin
-another one writes to the same archive     → of two commits with one number, one fails, and begins anew from the other's
+crash while writing           → the files stay in `_staging`, unread, until cleanup
+crash during or after moving  → no commit lists the files; cleanup finds them through their intent file
+crash after the commit        → the next query resumes from the committed offsets
+lost checkpoint               → harmless: checkpoints are never reused
+concurrent writer             → one of two commits with the same number fails; its writer resumes from the other's
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from pyspark.sql import DataFrame, SparkSession
 from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.destination import check_begins
-from sinks.archive.folder import Folder, TakenError
+from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.staging import move_staged, write_staged
 from sinks.errors import PositionLostError
 
 
 class ParquetArchive:
-    """See the protocol, `sinks.archive.destination.Archive`."""
+    """Implements `sinks.archive.destination.Archive`."""
 
-    def __init__(self, spark: SparkSession, place: str, compaction: CompactionSettings) -> None:
-        """Open the archive in `place`, a path or URI; made when it is missing."""
+    def __init__(self, spark: SparkSession, location: str, compaction: CompactionSettings) -> None:
+        """Open the archive at a path or URI, creating it if needed."""
         self._spark = spark
-        self._folder = Folder(spark, place)
+        self._folder = Folder(spark, location)
         self._commits = Commits(self._folder)
         self._compaction = compaction
         self._deleted: set[str] = set()
@@ -41,23 +41,23 @@ class ParquetArchive:
         base = self._commits.latest()
         check_begins(base.positions, begins)
         staged = write_staged(records, self._folder)
-        note = self._commits.announce([file for _, file in staged])
+        intent = self._commits.announce([file for _, file in staged])
         move_staged(staged, self._folder)
         while True:
             try:
-                self._commits.commit(base, note, positions=ends)
+                self._commits.commit(base, intent, positions=ends)
                 return
-            except TakenError:
+            except AlreadyExistsError:
                 base = self._commits.latest()
                 try:
-                    # Where only a compaction came in between, it stands where it stood.
+                    # If the competing commit was a compaction, the offsets are unchanged.
                     check_begins(base.positions, begins)
                 except PositionLostError:
-                    self._commits.withdraw(note)
+                    self._commits.withdraw(intent)
                     raise
 
     def compact(self) -> int:
-        """Compact the hours that are over, and delete what is not needed any more."""
+        """Compact completed hours and delete obsolete files."""
         compacted = compact_hours(self._spark, self._folder, self._commits, self._compaction, self._deleted)
         self._deleted = self._commits.clean(self._compaction.grace_seconds)
         return compacted

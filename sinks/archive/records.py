@@ -1,27 +1,27 @@
-"""Which records are archived, and their columns: what Kafka has, so that the router's plan can read them again."""
+"""Selects the records to archive. They keep Kafka's columns, so the router's plan can replay them."""
 
 from __future__ import annotations
 
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
 from contracts.probe_record import PROBE_KEY
 
 RAW_COLUMNS = ("topic", "partition", "offset", "timestamp", "timestampType", "key", "value", "headers")
 """As Spark's Kafka source names them."""
 PARTITION_COLUMNS = ("date", "hour")
-"""Of the record's timestamp, in UTC."""
+"""Derived from the record's timestamp, in UTC."""
 
 _HOUR_SECONDS, _DAY_SECONDS = 3_600, 86_400
 
 
 def archived_records(records: DataFrame) -> DataFrame:
-    """Records of `tbmq.msg.all` → `RAW_COLUMNS` and `PARTITION_COLUMNS`; probes and markers of the router are left out.
+    """Records of `tbmq.msg.all` → `RAW_COLUMNS` and `PARTITION_COLUMNS`, without the router's probes and markers.
 
-    A record without a key is no message of MQTT, but somebody's, and is kept.
+    Records without a key are kept, although they are not MQTT messages.
     """
     is_message = ~F.col("key").eqNullSafe(F.lit(PROBE_KEY.encode()))
-    # By arithmetic, as functions of dates follow the session's time zone.
+    # Use arithmetic, since date functions depend on the session time zone.
     seconds = F.unix_seconds("timestamp")
     hour = F.pmod(F.floor(seconds / _HOUR_SECONDS), F.lit(24))
     return records.where(is_message).select(

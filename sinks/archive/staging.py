@@ -1,4 +1,4 @@
-"""Files on their way into the archive: written where nobody looks, then moved to their places."""
+"""Writes archive files to a staging directory, then moves them into place."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from sinks.archive.records import PARTITION_COLUMNS
 
 
 def write_staged(records: DataFrame, folder: Folder) -> list[tuple[str, DataFile]]:
-    """Write records where nobody looks; gives each file's path there, and what it is to be."""
+    """Stage records; returns each file's staging path and its final `DataFile`."""
     stage = f"{STAGING}/{uuid.uuid4().hex}"
     (
         records.write.partitionBy(*PARTITION_COLUMNS)
-        # What marks success is the commit.
+        # The archive's commit replaces the _SUCCESS marker.
         .option("mapreduce.fileoutputcommitter.marksuccessfuljobs", "false")
-        # Each task moves its own files; nobody looks here, so nobody sees those of half a job.
+        # Each task moves its own files. Partial output is harmless, since readers ignore this directory.
         .option("mapreduce.fileoutputcommitter.algorithm.version", "2")
         .parquet(folder.absolute(stage))
     )
@@ -31,7 +31,7 @@ def write_staged(records: DataFrame, folder: Folder) -> list[tuple[str, DataFile
 
 
 def move_staged(staged: Iterable[tuple[str, DataFile]], folder: Folder) -> None:
-    """Move files to their places. Their names have an id of Spark's, so nobody else has them."""
+    """Move staged files into place. Spark gives them unique names."""
     stage = ""
     for path, file in staged:
         folder.move(path, file.path)

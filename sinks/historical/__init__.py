@@ -1,5 +1,5 @@
-"""The sink of statistics: what gateways have counted, from `tbmq.sys.historical.data` into SQL.
+"""The statistics sink: gateway counters from `tbmq.sys.historical.data` into SQL.
 
-rows  what is stored of a record
-job   the process
+rows  converts records to rows
+job   the entry point
 """

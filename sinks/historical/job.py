@@ -1,7 +1,7 @@
-"""The statistics' job: gateways' counters from `tbmq.sys.historical.data` into SQL, as a Spark micro-batch query.
+"""The statistics sink: gateway counters from `tbmq.sys.historical.data` into SQL, as a Spark micro-batch query.
 
-Run it with spark-submit, or as `python -m sinks.historical.job`; spark-defaults.conf has settings that it needs too. It
-prints `SINK STARTED` when the query runs; SIGTERM ends it in order. Its place in Kafka is in the database alone.
+Run it with spark-submit or `python -m sinks.historical.job`; it needs the settings in spark-defaults.conf. It
+prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the database.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from sinks.running import run_sink
 
 URL_VARIABLE = "SLUICEMQ_STATISTICS_STORE"
 DEFAULT_INTERVAL_MS = 30_000
-"""How long a batch gathers: gateways tell once a minute."""
+"""Gateways report only once a minute."""
 DEFAULT_KEEP_DAYS = 90
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
-    """Read the command line."""
+    """Parse the command line."""
     given = parse_row_sink(
-        "sinks.historical.job", "Store what gateways have counted in SQL.",
+        "sinks.historical.job", "Store gateway statistics in SQL.",
         "statistics", URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(

@@ -1,4 +1,4 @@
-"""What the statistics get of `tbmq.sys.historical.data`: all of it."""
+"""Converts `tbmq.sys.historical.data` records to rows of the statistics store."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class HistoricalFormat:
     """See `sinks.appending.RowFormat`."""
 
     url: str
-    """The database's; may have a password in it."""
+    """The database URL; may contain a password."""
 
     def open(self) -> StatisticsStore:
         """See the protocol."""

@@ -1,5 +1,5 @@
-"""The sink of the message store: confirmed messages of QoS 1 and 2 from `tbmq.msg.all` into SQL.
+"""The message sink: acknowledged QoS 1 and 2 publishes from `tbmq.msg.all` into SQL.
 
-rows  what is stored of a record
-job   the process
+rows  converts records to rows
+job   the entry point
 """

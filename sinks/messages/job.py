@@ -1,7 +1,7 @@
-"""The message store's job: confirmed messages of `tbmq.msg.all` into SQL, as a Spark micro-batch query.
+"""The message sink: QoS 1 and 2 messages of `tbmq.msg.all` into SQL, as a Spark micro-batch query.
 
-Run it with spark-submit, or as `python -m sinks.messages.job`; spark-defaults.conf has settings that it needs too. It
-prints `SINK STARTED` when the query runs; SIGTERM ends it in order. Its place in Kafka is in the database alone.
+Run it with spark-submit or `python -m sinks.messages.job`; it needs the settings in spark-defaults.conf. It
+prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offsets are kept only in the database.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from sinks.running import run_sink
 
 URL_VARIABLE = "SLUICEMQ_MESSAGE_STORE"
 DEFAULT_INTERVAL_MS = 5_000
-"""How long a batch gathers: a batch costs Spark half a second of CPU, whatever is in it."""
+"""Each batch costs Spark half a second of CPU, however small it is."""
 DEFAULT_KEEP_DAYS = 30
 
 
 def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
-    """Read the command line."""
+    """Parse the command line."""
     given = parse_row_sink(
-        "sinks.messages.job", "Store confirmed messages of QoS 1 and 2 in SQL.",
+        "sinks.messages.job", "Store acknowledged QoS 1 and 2 messages in SQL.",
         "messages", URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
     )  # fmt: skip
     return RowSink(

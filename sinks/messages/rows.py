@@ -1,4 +1,4 @@
-"""What the message store gets of `tbmq.msg.all`: messages of QoS 1 and 2, acknowledged as they stand there."""
+"""Converts the QoS 1 and 2 records of `tbmq.msg.all` to rows of the message store."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
 from contracts import headers as h
 from contracts import publish_record
@@ -20,10 +20,10 @@ _CONFIRMED = (b"1", b"2")
 
 
 def message_columns(records: DataFrame) -> DataFrame:
-    """Records → partition, offset, at_ms, is_wanted, key, value, headers; all rows, empty where nothing is wanted.
+    """Records → partition, offset, at_ms, is_wanted, key, value, headers.
 
-    All, since the last one's offset tells how far the log was read; empty, since others are only carried to be dropped.
-    Probes have a key that no topic can be, and so are not wanted, whatever their QoS.
+    Unwanted rows are kept so that the position advances, but with null content to avoid copying it. Probes, whose
+    key is not a valid topic, are unwanted at any QoS.
     """
     is_confirmed = F.exists(
         "headers", lambda header: (header["key"] == h.QOS) & header["value"].isin(*_CONFIRMED)
@@ -39,7 +39,7 @@ class MessageFormat:
     """See `sinks.appending.RowFormat`."""
 
     url: str
-    """The database's; may have a password in it."""
+    """The database URL; may contain a password."""
 
     def open(self) -> MessageStore:
         """See the protocol."""

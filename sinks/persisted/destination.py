@@ -1,4 +1,4 @@
-"""The store of persistent sessions as the supervisor sees it."""
+"""Adapts the session store to the supervisor's `Destination` interface."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from sinks.batches import BatchWriter, Work
-from sinks.log import EMPTY_IT
+from sinks.log import REBUILD_REMEDY
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.read_ahead import ReadAhead
 from sinks.persisted.store import StoreSettings, read_positions
@@ -24,9 +24,9 @@ _log = logging.getLogger(__name__)
 
 
 class PersistedDestination:
-    """See the protocol, `sinks.destination.Destination`."""
+    """Implements `sinks.destination.Destination`."""
 
-    remedy = EMPTY_IT
+    remedy = REBUILD_REMEDY
 
     def __init__(
         self, settings: StoreSettings, kafka: Kafka | None = None, topics: KafkaTopics | None = None
@@ -34,8 +34,8 @@ class PersistedDestination:
         """Open the store. Without `kafka`, a full store does not drain and its deduplication offsets are not checked.
 
         Raises:
-            StoreUrlError: The URL does not name a store that there is.
-            StoreUnavailableError: It does not answer.
+            StoreUrlError: The URL is invalid or unsupported.
+            StoreUnavailableError: The store is unavailable.
         """
         self._settings = settings
         self._store: Store = settings.open()
@@ -63,7 +63,7 @@ class PersistedDestination:
 
     def tidy(self) -> None:
         """Delete messages past their time to live."""
-        _log.info("%d messages were past their time to live", self._store.drop_expired())
+        _log.info("Deleted %d expired messages", self._store.drop_expired())
 
     def close(self) -> None:
         """See the protocol."""

@@ -1,4 +1,4 @@
-"""Drains a full store, whose acknowledgements are in the log behind the batch that it refuses.
+"""Drains a full store, whose acknowledgements are later in the log than the batch it rejects.
 
 The driver reads ahead. What is acknowledged or cleared there is deleted from the store at once, and left out of the
 refused batch, so only messages that are still queued need memory. Positions move in log order as always.

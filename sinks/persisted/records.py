@@ -1,4 +1,4 @@
-"""Arrow rows of the log as the contracts' messages and events."""
+"""Decodes Arrow rows of the persisted log into messages and events."""
 
 from __future__ import annotations
 
@@ -13,23 +13,23 @@ from contracts.probe_record import is_answer
 from sinks.partition_rows import header_lists
 
 COLUMNS = ("partition", "offset", "key", "value", "headers")
-"""What of the log a fold is given."""
+"""The Kafka columns that folding needs."""
 
 
-class Passed(Enum):
-    """Why a record is passed over."""
+class Skipped(Enum):
+    """Why a record is skipped."""
 
     UNREADABLE = auto()
-    """It is not of the documented form."""
+    """The record is malformed."""
     PROBE = auto()
-    """The router's own: it asks itself how far it has written."""
+    """A probe with which the router checks its own progress."""
 
 
-def read_records(rows: pa.RecordBatch) -> Iterator[tuple[int, Message | Event | Passed]]:
-    """Each row's offset, with what it says, or why it says nothing.
+def read_records(rows: pa.RecordBatch) -> Iterator[tuple[int, Message | Event | Skipped]]:
+    """Yield each row's offset with the decoded record, or the reason to skip it.
 
     Args:
-        rows: `COLUMNS`, of one Kafka partition.
+        rows: `COLUMNS` of one Kafka partition.
     """
     headers = header_lists(rows)
     offsets = rows.column("offset").to_pylist()
@@ -37,9 +37,9 @@ def read_records(rows: pa.RecordBatch) -> Iterator[tuple[int, Message | Event | 
     payloads = rows.column("value").to_pylist()
     for index, (offset, found) in enumerate(zip(offsets, headers, strict=True)):
         if is_answer(found):
-            yield offset, Passed.PROBE
+            yield offset, Skipped.PROBE
             continue
         try:
             yield offset, decode(offset, keys[index], payloads[index], found)
         except RecordError:
-            yield offset, Passed.UNREADABLE
+            yield offset, Skipped.UNREADABLE

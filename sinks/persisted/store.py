@@ -1,4 +1,4 @@
-"""The store of persistent sessions as the sink reaches it: how to open it, in the driver and in workers."""
+"""Session store access for the driver and the workers."""
 
 from __future__ import annotations
 
@@ -11,30 +11,29 @@ from stores import DEFAULT_LIMITS, Limits, Store, open_store
 
 @dataclass(frozen=True)
 class StoreSettings:
-    """What it takes to open the store, anywhere."""
+    """Serializable settings for opening the store."""
 
     url: str
-    """May have a password in it."""
+    """May contain a password."""
     prefix: str = DEFAULT_PREFIX
     """The Kafka topics' prefix, so that two brokers may share a Redis."""
     limits: Limits = DEFAULT_LIMITS
-    """What it keeps at most."""
 
     def open(self) -> Store:
-        """Open it.
+        """Open the store.
 
         Raises:
-            StoreUrlError: The URL does not name a store that there is.
-            StoreUnavailableError: It does not answer.
+            StoreUrlError: The URL is invalid or unsupported.
+            StoreUnavailableError: The store is unavailable.
         """
         return open_store(self.url, prefix=self.prefix, limits=self.limits)
 
 
 def read_positions(store: Store, partitions: Iterable[int]) -> dict[int, int | None]:
-    """Where each partition stands in the store.
+    """The stored next offset of each partition.
 
     Raises:
-        StoreUnavailableError: It does not answer.
+        StoreUnavailableError: The store is unavailable.
     """
     positions = {partition: store.partition_position(partition) for partition in partitions}
     return {partition: found.next_offset if found else None for partition, found in positions.items()}

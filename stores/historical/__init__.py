@@ -1,7 +1,4 @@
-"""What gateways have counted, over time, in SQL: `StatisticsStore`, and its points for charts.
-
-The sink in `sinks/historical` writes it.
-"""
+"""Time series of gateway counters in SQL, written by `sinks/historical`."""
 
 from stores.historical.store import Point, StatisticsStore
 

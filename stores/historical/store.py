@@ -1,4 +1,4 @@
-"""Statistics of gateways: written record by record, read as points for charts."""
+"""Gateway statistics: written as records, read as chart points."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from contracts.historical_record import HistoricalRecord
 from stores.historical.tables import POSITIONS, VALUES
 from stores.log_positions import LogDatabase
 
-_MIGRATION_LOCK = 0x51_57  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
+_MIGRATION_LOCK = 0x51_57  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,18 +23,18 @@ class Point:
 
     node: str
     at_ms: int
-    """When the step begins, ms since 1970."""
+    """Start of the step, in epoch milliseconds."""
     value: int
-    """The last value in it."""
+    """The last value in the step."""
     increase: int
-    """How far it rose in the step: what was counted. A gateway that was started anew counts from 0."""
+    """The increase during the step, allowing for counters that reset to 0 when a gateway restarts."""
 
 
 class StatisticsStore:
-    """The store. All methods block; each raises StoreUnavailableError when the database does not answer."""
+    """Gateway statistics in SQL. All methods block and may raise StoreUnavailableError."""
 
     def __init__(self, url: str) -> None:
-        """Open it; see `LogDatabase`."""
+        """Open the database; see `LogDatabase`."""
         self._database = LogDatabase(url, files("stores.historical.migrations"), _MIGRATION_LOCK, POSITIONS)
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
@@ -43,49 +43,49 @@ class StatisticsStore:
     def write(
         self, partition: int, begins: int | None, next_offset: int, records: Sequence[HistoricalRecord]
     ) -> None:
-        """Write records, and that the partition is in up to `next_offset`.
+        """Write records and advance the partition to `next_offset`, atomically.
 
-        Two records of one node and time count as one, the later; a gateway never writes such.
+        If two records share a node and timestamp, the later one wins; gateways never write such a pair.
 
         Raises:
-            StalePositionError: The partition does not stand at `begins`; nothing is written.
+            StalePositionError: The stored position is not `begins`; nothing is written.
         """
         self._database.advance(
             partition, begins, next_offset, lambda connection: _insert(connection, records)
         )
 
     def nodes(self) -> list[str]:
-        """All nodes of which there is anything."""
+        """The nodes that have stored values."""
         with self._database.reading() as connection:
             return list(connection.scalars(select(VALUES.c.node).distinct().order_by(VALUES.c.node)))
 
     def counters(self) -> list[str]:
-        """All counters of which there is anything."""
+        """The counters that have stored values."""
         with self._database.reading() as connection:
             return list(connection.scalars(select(VALUES.c.counter).distinct().order_by(VALUES.c.counter)))
 
     def points(
         self, counter: str, from_ms: int, to_ms: int, step_ms: int, node: str | None = None
     ) -> list[Point]:
-        """A counter over time: a point for each node and step in which there is a value, by node and time.
+        """A counter's time series: one point per node and non-empty step, sorted by node and time.
 
         Args:
-            counter: Its name in `telemetry/counters.py`, `connections_now` or `subscriptions_now`.
-            from_ms: The beginning of the first step, ms since 1970.
-            to_ms: The end.
-            step_ms: A step's length.
+            counter: A name from `telemetry/counters.py`, `connections_now` or `subscriptions_now`.
+            from_ms: Start of the first step, in epoch milliseconds.
+            to_ms: End of the range, exclusive.
+            step_ms: Step length.
             node: One node; None for all.
 
         Raises:
-            ValueError: The step is not at least one millisecond.
+            ValueError: The step is shorter than one millisecond.
         """
         if step_ms < 1:
-            raise ValueError("a step takes at least one millisecond")
+            raise ValueError("the step must be at least one millisecond")
         columns = VALUES.c
         wanted = select(columns.node, columns.at_ms, columns.value).where(columns.counter == counter)
         if node is not None:
             wanted = wanted.where(columns.node == node)
-        # A step back, so that the first one has something to rise from.
+        # Include the previous step as the baseline for the first increase.
         wanted = wanted.where(columns.at_ms >= from_ms - step_ms, columns.at_ms < to_ms)
         with self._database.reading() as connection:
             rows = connection.execute(wanted.order_by(columns.node, columns.at_ms)).all()
@@ -96,7 +96,7 @@ class StatisticsStore:
         ]
 
     def drop_older(self, before_ms: int) -> int:
-        """Delete values from before a time; how many went."""
+        """Delete values older than `before_ms` and return their count."""
         with self._database.writing() as connection:
             return connection.execute(delete(VALUES).where(VALUES.c.at_ms < before_ms)).rowcount
 

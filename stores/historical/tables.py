@@ -1,4 +1,4 @@
-"""The statistics' tables as they are now; the migrations beside are how they came about."""
+"""The current schema of the statistics store; changes need a migration."""
 
 from __future__ import annotations
 

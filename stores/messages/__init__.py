@@ -1,6 +1,6 @@
-"""The message store: confirmed messages of QoS 1 and 2 in SQL, each topic's numbered 1, 2, 3 and so on.
+"""The message store: acknowledged QoS 1 and 2 publishes in SQL, numbered from 1 per topic.
 
-The sink in `sinks/messages` writes it, whoever wants to look at what was published reads it: `MessageStore`.
+Written by `sinks/messages`; query it through `MessageStore`.
 """
 
 from stores.messages.store import ArrivedMessage, FoundMessage, MessageRange, MessageStore

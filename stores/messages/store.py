@@ -17,16 +17,16 @@ from stores import stored_headers
 from stores.log_positions import LogDatabase
 from stores.messages.tables import MESSAGES, POSITIONS, TOPICS
 
-_MIGRATION_LOCK = 0x51_3E  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
-_NAMES_AT_ONCE = 500
-"""Values in one statement; databases have limits of some thousands."""
+_MIGRATION_LOCK = 0x51_3E  # PostgreSQL advisory lock key; arbitrary, but the same in every process
+_MAX_PARAMETERS = 500
+"""Parameters per statement; databases allow only a few thousand."""
 _PREFIX_LENGTH = 1_000
 """Characters of a filter that the database compares; SQLite rejects patterns above 50,000 bytes."""
 
 
 @dataclass(frozen=True, slots=True)
 class ArrivedMessage:
-    """A message as it stands in `tbmq.msg.all`."""
+    """A message read from `tbmq.msg.all`."""
 
     offset: int
     """Its offset in its Kafka partition."""
@@ -41,46 +41,46 @@ class ArrivedMessage:
 
 @dataclass(frozen=True, slots=True)
 class FoundMessage:
-    """A message as it is in the store."""
+    """A message read from the store."""
 
     topic: str
     offset: int
-    """Its number among the messages of its topic, from 1."""
+    """Sequence number within the MQTT topic, from 1."""
     at_ms: int
-    """When Kafka's record was made, ms since 1970."""
+    """The Kafka record's timestamp, in epoch milliseconds."""
     qos: int
     client_id: str
-    """Who published it."""
+    """The publisher."""
     payload: bytes
     headers: Headers
-    """All of the record's."""
+    """All headers of the Kafka record."""
     kafka: tuple[int, int]
     """Partition and offset in `tbmq.msg.all`."""
 
 
 @dataclass(frozen=True, slots=True)
 class MessageRange:
-    """Which messages are wanted; the oldest first."""
+    """A message query; results are sorted oldest first."""
 
     filter: str
     """A topic, or a filter with wildcards."""
     from_offset: int | None = None
-    """Of each topic; the first that is wanted."""
+    """Per-topic start offset, inclusive."""
     to_offset: int | None = None
-    """The first that is not wanted any more."""
+    """Per-topic end offset, exclusive."""
     from_ms: int | None = None
     to_ms: int | None = None
-    """The same as times, ms since 1970."""
+    """With `from_ms`, a half-open time range in epoch milliseconds."""
     limit: int = 100
     newest: bool = False
     """Whether the limit keeps the newest instead of the oldest."""
 
 
 class MessageStore:
-    """The store. All methods block; each raises StoreUnavailableError when the database does not answer."""
+    """Published messages in SQL. All methods block and may raise StoreUnavailableError."""
 
     def __init__(self, url: str) -> None:
-        """Open it; see `LogDatabase`."""
+        """Open the database; see `LogDatabase`."""
         self._database = LogDatabase(url, files("stores.messages.migrations"), _MIGRATION_LOCK, POSITIONS)
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
@@ -89,20 +89,20 @@ class MessageStore:
     def write(
         self, partition: int, begins: int | None, next_offset: int, messages: Sequence[ArrivedMessage]
     ) -> None:
-        """Write messages, in the order of their offsets, and that the partition is in up to `next_offset`.
+        """Write messages, given in offset order, and advance the partition to `next_offset`, atomically.
 
         Raises:
-            StalePositionError: The partition does not stand at `begins`; nothing is written.
+            StalePositionError: The stored position is not `begins`; nothing is written.
         """
         self._database.advance(
             partition, begins, next_offset, lambda connection: _insert(connection, partition, messages)
         )
 
     def find(self, wanted: MessageRange) -> list[FoundMessage]:
-        """Messages of a topic by their offsets, those of a filter with wildcards by time.
+        """Matching messages, sorted by offset for a single topic and by time for a wildcard filter.
 
         Raises:
-            TopicError: The filter is none.
+            TopicError: The filter is invalid.
         """
         validate_filter(wanted.filter)
         with self._database.reading() as connection:
@@ -110,10 +110,10 @@ class MessageStore:
             ids = list(topics)
             found = [
                 # Read to the end within the transaction.
-                connection.execute(_range(wanted, ids[first : first + _NAMES_AT_ONCE])).all()
-                for first in range(0, len(ids), _NAMES_AT_ONCE)
+                connection.execute(_range(wanted, ids[first : first + _MAX_PARAMETERS])).all()
+                for first in range(0, len(ids), _MAX_PARAMETERS)
             ]
-        order = _number if shape_of(wanted.filter) is None else _place
+        order = _offset_order if shape_of(wanted.filter) is None else _time_order
         merged = heapq.merge(*found, key=order, reverse=wanted.newest)
         rows = list(itertools.islice(merged, wanted.limit))
         return [_found(topics[row.topic_id], row) for row in (reversed(rows) if wanted.newest else rows)]
@@ -124,7 +124,7 @@ class MessageStore:
             return connection.scalar(select(TOPICS.c.last_offset).filter_by(topic=topic)) or 0
 
     def drop_older(self, before_ms: int) -> int:
-        """Delete messages from before a time; how many went. The offsets of their topics go on."""
+        """Delete messages older than `before_ms` and return their count. Topic offsets are not reset."""
         with self._database.writing() as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.at_ms < before_ms)).rowcount
 
@@ -156,9 +156,9 @@ def _insert(connection: Connection, partition: int, messages: Sequence[ArrivedMe
 
 
 def _lock_topics(connection: Connection, topics: set[str]) -> dict[str, tuple[int, int]]:
-    """Topic → (id, last offset), for this transaction alone; those that are new are made.
+    """Lock the topics' rows, creating missing ones; returns topic → (id, last offset).
 
-    Always in one order, so that two partitions that share topics, as after partitions were added, wait for one another.
+    Locks are taken in sorted order to avoid deadlocks: after partitions are added, two may share topics.
     """
     found: dict[str, tuple[int, int]] = {}
     ordered = sorted(topics)
@@ -166,15 +166,15 @@ def _lock_topics(connection: Connection, topics: set[str]) -> dict[str, tuple[in
         missing = [topic for topic in ordered if topic not in found]
         if attempt and missing:
             connection.execute(insert(TOPICS), [{"topic": topic, "last_offset": 0} for topic in missing])
-        for first in range(0, len(missing), _NAMES_AT_ONCE):
-            some = missing[first : first + _NAMES_AT_ONCE]
+        for first in range(0, len(missing), _MAX_PARAMETERS):
+            some = missing[first : first + _MAX_PARAMETERS]
             locked = select(TOPICS).where(TOPICS.c.topic.in_(some)).order_by(TOPICS.c.topic).with_for_update()
             found |= {row.topic: (row.id, row.last_offset) for row in connection.execute(locked)}
     return found
 
 
 def _topics(connection: Connection, filter: str) -> dict[int, str]:
-    """Id → topic, of those that a filter matches."""
+    """The topics that match a filter, by id."""
     literal = "/".join(itertools.takewhile(lambda level: level not in ("+", "#"), filter.split("/")))
     topics = select(TOPICS.c.id, TOPICS.c.topic)
     if literal == filter:
@@ -201,11 +201,11 @@ def _range(wanted: MessageRange, topic_ids: Sequence[int]) -> Select[Any]:
     return found.order_by(*(each.desc() if wanted.newest else each.asc() for each in order))
 
 
-def _number(row: Any) -> int:
+def _offset_order(row: Any) -> int:
     return int(row.topic_offset)
 
 
-def _place(row: Any) -> tuple[int, int, int]:
+def _time_order(row: Any) -> tuple[int, int, int]:
     return row.at_ms, row.kafka_partition, row.kafka_offset
 
 

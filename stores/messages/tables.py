@@ -1,4 +1,4 @@
-"""The message store's tables as they are now; the migrations beside are how they came about."""
+"""The current schema of the message store; changes need a migration."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TOPICS = Table(
     Column("topic", Text, nullable=False, unique=True),  # on PostgreSQL by a hash index, for any length
     Column("last_offset", BigInteger, nullable=False),
 )
-"""An MQTT topic, and the offset of its newest message; it stays when the message goes, so offsets go on."""
+"""The last offset of each MQTT topic. Rows outlive the messages, so offsets are never reused."""
 MESSAGES = Table(
     "message",
     METADATA,

@@ -1,1 +1,1 @@
-"""The SQL tables' history (Alembic). `stores.sql_engine` brings a database up to date when a store is opened."""
+"""Alembic migrations, applied by `stores.sql_engine` when the store is opened."""

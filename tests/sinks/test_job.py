@@ -64,8 +64,8 @@ def test_arguments(monkeypatch: pytest.MonkeyPatch) -> None:
     ("arguments", "sentence"),
     [
         (["--store", "redis://s"], "--kafka"),
-        (["--kafka", "k:1"], "--store: name the store, or set SLUICEMQ_STORE"),
-        (["--kafka", "k:1", "--store", "redis://s", "--limit", "0"], "--limit: write a number from 1 up"),
+        (["--kafka", "k:1"], "no store configured: pass --store or set SLUICEMQ_STORE"),
+        (["--kafka", "k:1", "--store", "redis://s", "--limit", "0"], "--limit must be at least 1"),
         (["--kafka", "k:1", "--store", "redis://s", "--interval-ms", "0"], "--interval-ms"),
         (["--kafka", "k:1", "--store", "redis://s", "--topic-prefix", "a b"], "prefix"),
         (["--kafka", "k:1", "--store", "redis://s", "--trigger", "realtime"], "available-now"),

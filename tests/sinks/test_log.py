@@ -19,14 +19,14 @@ def test_ends(log: Log) -> None:
 
 
 def test_kafka_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sinks.log.SECONDS_TO_ANSWER", 0.2)
-    with pytest.raises(LogUnavailableError, match=r"Kafka at 127\.0\.0\.1:1 does not answer"):
+    monkeypatch.setattr("sinks.log.METADATA_TIMEOUT_SECONDS", 0.2)
+    with pytest.raises(LogUnavailableError, match=r"Kafka at 127\.0\.0\.1:1 is unavailable"):
         log_ends("127.0.0.1:1", "t")
 
 
 def test_a_store_that_is_ahead() -> None:
     check_ends({0: 5, 1: None, 2: 0}, {0: 5, 1: 9, 2: 3}, "t")
-    with pytest.raises(StoreAheadError, match="partition 0 of t up to 6, but it ends at 5"):
+    with pytest.raises(StoreAheadError, match="offset 6 of t partition 0, which ends at 5"):
         check_ends({0: 6}, {0: 5}, "t")
     with pytest.raises(StoreAheadError):
         check_ends({7: 1}, {0: 5}, "t")

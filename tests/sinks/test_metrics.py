@@ -95,7 +95,7 @@ def test_a_scrape_is_what_the_page_says(supervisor: Supervisor) -> None:
     check()
     supervisor.progress.batches += 1
     supervisor.progress.add(Counters(records=5, messages=4, stored=3))
-    supervisor.progress.tell(now=True)
+    supervisor.progress.log_summary(now=True)
     supervisor.progress.batches += 1
     registry = CollectorRegistry()
     registry.register(SinkCollector({"persisted": (supervisor, check)}))

@@ -225,7 +225,7 @@ def test_a_store_of_another_kafka_is_refused(spark: SparkSession, log: Log, sett
     log.messages("c", 10)
     store_all(spark, log, settings)
     other = Log(log.bootstrap, type(log.topics)(f"{log.topics.prefix}-other"), partitions=2)
-    with pytest.raises(StoreAheadError, match="empty it, and it is rebuilt"):
+    with pytest.raises(StoreAheadError, match="empty the store to rebuild it"):
         store_all(spark, other, settings)
 
 
@@ -279,7 +279,7 @@ def test_a_log_that_is_recreated_stops_a_running_sink(spark, log, tmp_path):
         with topic_administration(log.bootstrap) as administration:
             administration.remove(log.topics.persisted)
         Log(log.bootstrap, log.topics, log.partitions)
-        with pytest.raises(StoreAheadError, match="up to 5, but it ends at 0"):
+        with pytest.raises(StoreAheadError, match=r"is at offset 5 of \S+ partition \d+, which ends at 0"):
             sink.wait()
 
 

@@ -165,8 +165,11 @@ def test_kill_loses_no_statistics_and_doubles_none(
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["--kafka", "k:1"], "--database: name the database, or set SLUICEMQ_MESSAGE_STORE"),
-        (["--kafka", "k:1", "--database", "sqlite:///x", "--keep-days", "0"], "--keep-days: write a number"),
+        (["--kafka", "k:1"], "no database configured: pass --database or set SLUICEMQ_MESSAGE_STORE"),
+        (
+            ["--kafka", "k:1", "--database", "sqlite:///x", "--keep-days", "0"],
+            "--keep-days must be at least 1",
+        ),
         (["--kafka", "k:1", "--database", "sqlite:///x", "--topic-prefix", "a b"], "prefix"),
     ],
 )

@@ -50,7 +50,7 @@ def test_what_gives_up_is_tried_again_where_they_run_on() -> None:
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        ([], "name what to run: --store, --archive"),
+        ([], "no sink configured: pass --store, --archive"),
         (["--archive", "a", "--topic-prefix", "a b"], "prefix"),
     ],
 )

@@ -43,17 +43,17 @@ def test_no_password_is_shown(url: str, without: str) -> None:
 @pytest.mark.parametrize(
     ("url", "said"),
     [
-        ("", "write one of redis://"),
-        ("mysql://h/db", "begins with 'mysql': write one of redis://"),
-        ("redis://h:port", "cannot be read"),
+        ("", "use one of redis://"),
+        ("mysql://h/db", "scheme 'mysql': use one of redis://"),
+        ("redis://h:port", "invalid store URL"),
         ("redis+cluster://a:1,b:x", "host:port"),
         ("redis+cluster://a:1/0", "no databases"),
         ("redis+cluster://a:1?colour=red", "option colour"),
-        ("redis+sentinel://a:1", "name the service"),
-        ("redis+sentinel://a:1/service/x", "name the service"),
-        ("sqlite://", r"needs a file: write sqlite:///store\.db"),
-        ("sqlite:////nowhere/at/all/store.db", "folder /nowhere/at/all of the store's file does not exist"),
-        ("postgresql://h:port/db", "cannot be read"),
+        ("redis+sentinel://a:1", "end it with /service"),
+        ("redis+sentinel://a:1/service/x", "end it with /service"),
+        ("sqlite://", r"needs a file: use a URL such as sqlite:///store\.db"),
+        ("sqlite:////nowhere/at/all/store.db", "directory /nowhere/at/all does not exist"),
+        ("postgresql://h:port/db", "invalid store URL"),
     ],
 )
 def test_a_url_that_names_no_store_is_refused_in_one_sentence(url: str, said: str) -> None:

@@ -177,13 +177,13 @@ class TestStore:
         first = batch_for(store, message(0), message(1))
         other = batch_for(store, message(0), message(1), message(2))
         store.write(0, first)
-        with pytest.raises(StalePositionError, match="begins at None, but the store stands at 2"):
+        with pytest.raises(StalePositionError, match="starts at offset None, but the store is at 2"):
             store.write(0, other)
         ahead = PartitionFold(Position(5, Repeats().to_json()))
         ahead.take(message(7))
-        with pytest.raises(StalePositionError, match="begins at 5"):
+        with pytest.raises(StalePositionError, match="starts at offset 5"):
             store.write(0, ahead.batch())
-        with pytest.raises(StalePositionError, match="stands at None"):
+        with pytest.raises(StalePositionError, match="is at None"):
             store.write(1, ahead.batch())
         assert (offsets(store), store.partition_position(1)) == ([0, 1], None)
 

@@ -1,4 +1,4 @@
-"""What Alembic runs: the migrations, on the connection and in the transaction that the caller gives."""
+"""The Alembic environment: runs migrations in the caller's connection and transaction."""
 
 from alembic import context
 
@@ -7,7 +7,7 @@ from stores.historical.tables import METADATA
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=METADATA,
-    # Of its own: other tables with a history may be in the same database.
+    # A separate version table, since several schemas may share the database.
     version_table="historical_version",
 )
 context.run_migrations()

@@ -1,4 +1,4 @@
-"""Messages of persistent clients, received marks, and how far each partition of the log is in.
+"""Persistent clients' messages, PUBREC markers, and the position of each log partition.
 
 Revision ID: 0001
 """
@@ -25,7 +25,7 @@ def _log_offset() -> sa.Column[int]:
 
 
 def upgrade() -> None:
-    """Make the tables."""
+    """Create the tables."""
     op.create_table(
         "persisted_position",
         _partition(),

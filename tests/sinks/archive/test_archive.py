@@ -17,7 +17,7 @@ from contracts.topics import Shape
 from routing.pipeline import route
 from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours
-from sinks.archive.folder import Folder, TakenError
+from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.job import Settings, supervised
 from sinks.archive.records import PARTITION_COLUMNS, RAW_COLUMNS
 from sinks.errors import SinkFailedError
@@ -154,7 +154,7 @@ def test_what_was_not_committed_is_cleaned_away(
 def test_two_who_commit(spark: SparkSession, tmp_path: Path) -> None:
     _, commits = commits_of(spark, tmp_path)
     first = commits.commit(commits.latest(), commits.announce([]), positions={0: 5})
-    with pytest.raises(TakenError):
+    with pytest.raises(AlreadyExistsError):
         commits.commit(first.__class__(), commits.announce([]), positions={0: 7})
     assert commits.latest().positions == {0: 5}
     for number in range(30):

@@ -140,7 +140,7 @@ def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
 
 def test_what_is_missing_is_told(spark: SparkSession, tmp_path: Path) -> None:
     settings = Settings("k:1", str(tmp_path), KafkaTopics(), format=ArchiveFormat.DELTA)
-    with pytest.raises(DeltaMissingError, match=r"give spark-submit io\.delta:delta-spark"):
+    with pytest.raises(DeltaMissingError, match=r"add io\.delta:delta-spark"):
         supervised(spark, settings, lambda: None).run()
     (tmp_path / DELTA_LOG).mkdir()
     with pytest.raises(ReplayError, match="is a table of Delta Lake: give Spark the package"):

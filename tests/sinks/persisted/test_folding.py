@@ -14,7 +14,7 @@ from contracts import headers as h
 from contracts.persisted_log import PartitionBatch, PartitionFold
 from contracts.persisted_record import EventKind, encode_event
 from contracts.routed_record import TOPIC, encode_id
-from sinks.outcomes import Outcome, Trouble, decode_outcome
+from sinks.outcomes import Outcome, WriteFailure, decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.records import COLUMNS
@@ -105,7 +105,7 @@ def test_partitions_one_after_the_other(settings: StoreSettings, store: Store) -
     for cut in (2, 1000):
         answers = list(fold_partitions(arrow(rows, cut), FoldTask(settings, {1: 9} if cut == 2 else {})))
         outcomes = [decode_outcome(row) for answer in answers for row in answer.to_pylist()]
-        lost = Trouble.POSITION_LOST if cut == 2 else None
+        lost = WriteFailure.POSITION_LOST if cut == 2 else None
         assert [(one.partition, one.trouble) for one in outcomes] == [(0, None), (1, lost), (4, None)]
     assert [len(store.backlog(partition, "c").messages) for partition in (0, 1, 4)] == [5, 5, 5]
 
@@ -128,7 +128,7 @@ def test_a_store_that_has_fallen_back_is_told(settings: StoreSettings, store: St
     if known == 5:
         fold(settings, [message(0), message(1)])
     outcome = fold(settings, [message(known)], known=known)
-    assert outcome.trouble is Trouble.POSITION_LOST
+    assert outcome.trouble is WriteFailure.POSITION_LOST
     assert held(store) == ([0, 1] if known == 5 else [])
 
 
@@ -149,7 +149,7 @@ def test_another_sink_that_writes_meanwhile(
 
     monkeypatch.setattr(folding, "_opened", lambda _settings: Overtaken())
     outcome = fold(settings, [message(0), message(1)], cut=1)
-    assert (outcome.trouble, outcome.next_offset, held(store)) == (Trouble.STALE, None, [])
+    assert (outcome.trouble, outcome.next_offset, held(store)) == (WriteFailure.STALE, None, [])
     monkeypatch.undo()
     assert fold(settings, [message(0), message(1)]).next_offset == 2
     assert held(store) == [1]
@@ -163,7 +163,7 @@ def test_a_store_that_is_away(settings: StoreSettings, monkeypatch: pytest.Monke
     rows = arrow([message(7), message(8)], 1)
     [answer] = fold_partitions(rows, FoldTask(settings, {PARTITION: 7}))
     outcome = decode_outcome(answer.to_pylist()[0])
-    assert (outcome.trouble, outcome.next_offset) == (Trouble.STORE_AWAY, 7)
+    assert (outcome.trouble, outcome.next_offset) == (WriteFailure.STORE_UNAVAILABLE, 7)
     assert outcome.reason == "the store at redis://here cannot be used: gone"
     assert next(rows, None) is None  # Read to the end: Spark may use the worker again.
 

@@ -42,7 +42,7 @@ def test_points_of_steps(store: StatisticsStore) -> None:
     ]
     assert store.points("publishes", 0, 10_000, 10_000) == [Point("gw1", 0, 4, 11)]
     assert store.points("none", 0, 10_000, 1_000) == []
-    with pytest.raises(ValueError, match="a step"):
+    with pytest.raises(ValueError, match="the step must be"):
         store.points("publishes", 0, 1, 0)
 
 

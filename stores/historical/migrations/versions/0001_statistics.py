@@ -1,4 +1,4 @@
-"""Values by node, counter and time, and how far each partition of `tbmq.sys.historical.data` is in.
+"""Values by node, counter and time, and the position of each `tbmq.sys.historical.data` partition.
 
 Revision ID: 0001
 """
@@ -13,7 +13,7 @@ depends_on = None
 
 
 def upgrade() -> None:
-    """Make the tables."""
+    """Create the tables."""
     op.create_table(
         "statistics_position",
         sa.Column("kafka_partition", sa.Integer, primary_key=True, autoincrement=False),
@@ -30,6 +30,6 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Drop the tables; of what they held, the log has what is not past its retention."""
+    """Drop the tables; only data still retained in Kafka can be rebuilt."""
     for table in ("statistics_value", "statistics_position"):
         op.drop_table(table)

@@ -1,4 +1,4 @@
-"""Messages by topic and offset, and how far each partition of `tbmq.msg.all` is in.
+"""Messages by topic and offset, and the position of each `tbmq.msg.all` partition.
 
 Revision ID: 0001
 """
@@ -17,7 +17,7 @@ def _long() -> sa.types.TypeEngine[int]:
 
 
 def upgrade() -> None:
-    """Make the tables."""
+    """Create the tables."""
     op.create_table(
         "message_position",
         sa.Column("kafka_partition", sa.Integer, primary_key=True, autoincrement=False),
@@ -45,6 +45,6 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Drop the tables; of what they held, the log has what is not past its retention."""
+    """Drop the tables; only data still retained in Kafka can be rebuilt."""
     for table in ("message", "message_topic", "message_position"):
         op.drop_table(table)
