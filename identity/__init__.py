@@ -1,5 +1,5 @@
-"""Who a client is, and what it may do: credentials, rules, users, blocked and unauthorized clients, in a database.
+"""Authentication and authorization: credentials, rules, admin users, and blocked and unauthorized clients.
 
-Gateways ask, the administration writes. Never imports a gateway, the router, a sink or the administration, and never
-speaks to Kafka; docs/identity.md is for users.
+Gateways query the identity database; the CLI and API manage it. Never imports a gateway, the router, a sink or admin,
+and never connects to Kafka. User guide: docs/identity.md.
 """

@@ -1,7 +1,7 @@
-"""What an authentication provider answers: success, skipped, or failure; and what a success lets a client do.
+"""The results of an authentication provider, and the permissions that a success grants.
 
-Providers are asked in an order that the configuration gives. The first success lets the client in, a failure turns it
-away, and after `Skipped` the next one is asked. No answer ever holds a password, a token or a key.
+Providers run in the configured order. `Success` accepts the client, `Failure` rejects it, and `Skipped` defers to the
+next provider. Results never contain a password, token or key.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Rules:
     """What a client may publish and subscribe to, checked and applied by `identity.rules`.
 
     A rule is an RE2 pattern or a marked MQTT filter (`identity.filter_rules`).
-    In both lists: None (nothing said) allows everything, and an empty list nothing.
+    In both lists: None allows everything, and an empty list nothing.
     """
 
     publish: tuple[str, ...] | None = None
@@ -32,30 +32,31 @@ class Rules:
 
 
 NO_RULES = Rules()
-"""Nothing said: everything is allowed."""
+"""No restrictions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Success:
-    """The client is who it says it is."""
+    """The client is authenticated."""
 
     client_type: ClientType
     rules: Rules
-    """Not filled in yet: `${clientid}` and `${username}` stand in them as they were written."""
+    """With `${clientid}` and `${username}` not yet substituted."""
     who: str
-    """Provider and credentials, such as `basic:sensors`, for logs and the administration; never a secret."""
+    """Provider and credentials, such as `basic:sensors`, for logs and the admin API; never a secret."""
     credentials_id: int | None = None
-    """The stored credentials behind it, whose later changes concern this client; None where nothing is stored."""
+    """The stored credentials used, if any; later changes to them apply to this connection."""
     username: str | None = None
-    """What `${username}` stands for in the rules: the name that was proven, whatever user name CONNECT had. Empty: none
-    was proven, and rules with `${username}` allow nothing. None: the user name of CONNECT, which was checked."""
+    """The verified name that replaces `${username}` in rules, regardless of CONNECT. If empty, no name was verified and
+    such rules allow nothing. If None, the CONNECT user name was verified and is used.
+    """
     expires_at: float | None = None
-    """When this no longer holds (seconds since 1970), so that the connection is to end then; None: it holds on."""
+    """When to disconnect the client, in epoch seconds; None for never."""
 
 
 @dataclass(frozen=True, slots=True)
 class Skipped:
-    """This provider knows nothing of the client; the next one may."""
+    """The provider does not recognize the client; try the next one."""
 
     reason: str
     """One line for the log and for the list of unauthorized clients; never sent to the client."""
@@ -63,12 +64,12 @@ class Skipped:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The client is turned away, and no other provider is asked."""
+    """The client is rejected without trying other providers."""
 
     reason: str
     """One line for the log and for the list of unauthorized clients; never sent to the client."""
     is_temporary: bool = False
-    """Whether nothing was found wrong with the client, but what judges it did not answer: it may try again."""
+    """The provider was unavailable, so the credentials may be valid and the client may retry."""
 
 
 Answer = Success | Skipped | Failure

@@ -1,4 +1,4 @@
-"""What a client shows when it connects: all that authentication providers see of it."""
+"""The input to authentication providers."""
 
 from __future__ import annotations
 
@@ -7,19 +7,17 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class ConnectAttempt:
-    """One CONNECT, and the connection that it came on. `repr` shows neither password nor certificates."""
+    """A CONNECT and its connection details. `repr` omits the password and certificates."""
 
     client_id: str
-    """The client id, also one that the gateway has chosen."""
+    """May have been assigned by the gateway."""
     username: str | None = None
-    """The user name; None where there is none."""
     password: bytes | None = field(default=None, repr=False)
-    """The password; None where there is none."""
     certificates: tuple[bytes, ...] = field(default=(), repr=False)
-    """The client's certificate and those above it, in DER, as TLS has **verified** them: since Python 3.13 those of
-    `SSLObject.get_verified_chain()`, before that the client's own, `getpeercert(True)`. Never what
-    `get_unverified_chain()` tells: that is whatever the client chose to send."""
+    """The chain that TLS **verified**, leaf first, in DER: `SSLObject.get_verified_chain()`, or before Python 3.13 only
+    `getpeercert(True)`. Never use `get_unverified_chain()`, whose content the client controls.
+    """
     address: str | None = None
-    """The client's IP address, behind proxies that are trusted the one that they tell."""
+    """The client's IP address, as reported by a trusted proxy if there is one."""
     is_id_assigned: bool = False
-    """Whether the gateway has chosen the client id, because the client gave none."""
+    """Whether the gateway assigned the client id because CONNECT had none."""

@@ -6,12 +6,12 @@ from typing import Protocol
 
 from identity.answers import Answer, Failure, Skipped, Success
 from identity.credentials import BasicCredentials
-from identity.passwords import is_password, spend_a_check
+from identity.passwords import is_password, verify_dummy_hash
 from identity.verified_passwords import VerifiedPasswords
 
 
 class BasicLookup(Protocol):
-    """What this provider asks of the database."""
+    """The basic provider's database query."""
 
     def basic(self, client_id: str, username: str | None) -> tuple[int, list[BasicCredentials]]:
         """The revision, and the basic credentials for a client, the most specific first."""
@@ -19,7 +19,7 @@ class BasicLookup(Protocol):
 
 
 class BasicProvider:
-    """Tells by what the database has, asked anew each time: no answer is older than the question."""
+    """Authenticates against the database, which is queried on every attempt so that changes apply immediately."""
 
     def __init__(
         self,
@@ -28,51 +28,50 @@ class BasicProvider:
         *,
         hide_unknown: bool = True,
     ) -> None:
-        """`verified`: right passwords of a moment ago, with its own limits; by default this provider's own.
+        """`verified` is the cache of verified passwords; by default a private one.
 
-        `hide_unknown`: take as long over a client that is not known as over a wrong password, so that the time does not
-        tell which names there are. Where most clients are another provider's, that is an Argon2 check for each of
-        their connections; then it may be left out.
+        `hide_unknown` makes an unknown client take as long as a wrong password, so that timing does not reveal which
+        names exist. It costs an Argon2 check per connection, so consider disabling it if most clients use another
+        provider.
         """
         self._lookup = lookup
         self._verified = verified if verified is not None else VerifiedPasswords()
         self._hide_unknown = hide_unknown
 
     def authenticate(self, client_id: str, username: str | None, password: bytes | None) -> Answer:
-        """Tell who a client is.
+        """Authenticate a client against the most specific credentials whose password matches.
 
-        Blocking: a query, and for a password that was not right a moment ago some 25 ms of a processor and 19 MiB. Call
-        it in a thread pool, whose size bounds both.
-
-        Of several credentials for the client, the most specific whose password is right counts. Skipped: there are
-        none. Failure: there are, and the password is wrong or missing.
+        Blocking: one query, plus about 25 ms of CPU and 19 MiB for an uncached password. Call it in a bounded pool.
 
         Args:
-            client_id: From CONNECT; empty where the broker is to assign one.
+            client_id: From CONNECT; empty if the broker assigns one.
             username: From CONNECT.
-            password: From CONNECT, as it came.
+            password: From CONNECT, unmodified.
+
+        Returns:
+            `Skipped` if the client has no credentials, `Failure` if the password is wrong or missing, else `Success`.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer, so nobody can be let in.
+            DatabaseUnavailableError: The database is unavailable; the client must be rejected.
         """
         revision, candidates = self._lookup.basic(client_id, username)
         if not candidates:
             if self._hide_unknown and password is not None:
-                spend_a_check(password)
+                verify_dummy_hash(password)
             return Skipped("no basic credentials for this client id and user name")
         for credentials in candidates:
-            if self._is_right(revision, credentials.password_hash, password):
+            if self._password_matches(revision, credentials.password_hash, password):
                 return Success(
                     credentials.client_type,
                     credentials.rules,
                     f"basic:{credentials.name}",
                     credentials.id,
-                    # Credentials for a client id alone take any user name: it is proven by nothing.
+                    # Credentials with only a client id accept any user name, so it is unverified.
                     username="" if credentials.username is None else None,
                 )
         return Failure("no password was given" if password is None else "the password is wrong")
 
-    def _is_right(self, revision: int, password_hash: str | None, password: bytes | None) -> bool:
+    def _password_matches(self, revision: int, password_hash: str | None, password: bytes | None) -> bool:
         if password_hash is None:
             return True
         if password is None:

@@ -1,4 +1,4 @@
-"""Who may not connect, as a gateway asks at each CONNECT: in memory, and pure."""
+"""The in-memory block list that gateways check at each CONNECT. No I/O."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from identity.patterns import check_pattern, matches
 
 
 class Subject(StrEnum):
-    """By what a client is recognised."""
+    """The client attribute that a block matches."""
 
     CLIENT_ID = "client-id"
     USERNAME = "username"
@@ -26,22 +26,22 @@ class Block:
 
     subject: Subject
     value: str
-    """A client id, a user name, an IP address; or a pattern that must match one of these as a whole."""
+    """A client id, user name or IP address, or a pattern that must match all of one."""
     is_pattern: bool = False
     reason: str = ""
-    """For people."""
+    """A note for operators."""
     expires_at_ms: int | None = None
-    """Since 1970; None: never."""
+    """Epoch milliseconds; None for a permanent block."""
 
     def is_over(self, now_ms: int) -> bool:
         """Whether it has expired."""
         return self.expires_at_ms is not None and self.expires_at_ms <= now_ms
 
     def checked(self) -> Block:
-        """The same, with an address as `BlockList` compares it.
+        """Validate the entry and return it with its address normalized.
 
         Raises:
-            InvalidError: It cannot be.
+            InvalidError: The value is invalid.
         """
         check_name(self.value, "value")
         if self.is_pattern:
@@ -50,17 +50,17 @@ class Block:
             address = plain_address(self.value)
             if address is None:
                 raise InvalidError(
-                    f"{self.value!r} is no IP address: write it as in 192.0.2.7, or give a pattern"
+                    f"{self.value!r} is not an IP address: use the form 192.0.2.7, or a pattern"
                 )
             return Block(self.subject, address, False, self.reason, self.expires_at_ms)
         return self
 
 
 class BlockList:
-    """Entries, made ready for being asked."""
+    """Blocks indexed for lookup."""
 
     def __init__(self, blocks: Iterable[Block]) -> None:
-        """Of checked entries; expired ones may be among them."""
+        """`blocks` must be validated, and may include expired entries."""
         self._exact: dict[tuple[Subject, str], Block] = {}
         self._patterns: list[Block] = []
         for block in blocks:
@@ -73,7 +73,7 @@ class BlockList:
         return len(self._exact) + len(self._patterns)
 
     def find(self, client_id: str, username: str | None, address: str, now_ms: int) -> Block | None:
-        """The entry that keeps a client out; None: it may go on. `address` without port."""
+        """The active entry that blocks a client, if any. `address` has no port."""
         names = {
             Subject.CLIENT_ID: client_id,
             Subject.USERNAME: username,
@@ -93,7 +93,7 @@ class BlockList:
 
 
 def plain_address(text: str) -> str | None:
-    """An IP address in its one form, IPv4 within IPv6 as IPv4; None for what is none."""
+    """Normalize an IP address, unwrapping IPv4-mapped IPv6; None if it is invalid."""
     try:
         address = ipaddress.ip_address(text)
     except ValueError:

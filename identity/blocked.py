@@ -14,17 +14,16 @@ from identity.models import BlockedRow
 
 
 class BlockedClients:
-    """The blocked clients of a database.
+    """The repository of blocked clients.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database) -> None:
-        """Of this database."""
         self._database = database
 
     def list(self) -> list[Block]:
-        """All, expired ones too, by subject and value."""
+        """All entries, including expired ones, sorted by subject and value."""
         with self._database.reading() as session:
             rows = session.scalars(select(BlockedRow).order_by(BlockedRow.subject, BlockedRow.value))
             return [
@@ -33,10 +32,10 @@ class BlockedClients:
             ]
 
     def put(self, blocks: Iterable[Block]) -> int:
-        """Add some, all or none; one for the same subject and value is replaced. Returns how many there were.
+        """Store entries atomically, replacing those with the same subject and value; returns the number given.
 
         Raises:
-            InvalidError: One cannot be.
+            InvalidError: An entry is invalid.
         """
         checked = [block.checked() for block in blocks]
         now = self._database.now_ms()
@@ -60,22 +59,22 @@ class BlockedClients:
         return len(checked)
 
     def remove(self, block: Block) -> None:
-        """Let in again whom an entry keeps out; its reason and expiry do not matter.
+        """Remove an entry; the reason and expiry of `block` are ignored.
 
         Raises:
-            InvalidError: There can be no such entry.
-            NotThereError: There is no such entry.
+            InvalidError: The value is invalid.
+            NotThereError: The entry does not exist.
         """
         with self._database.changing(Group.BLOCKED) as (session, _):
             gone = delete(BlockedRow).where(BlockedRow.entry_key == _key(block.checked()))
             if not session.scalars(gone.returning(BlockedRow.value)).all():
                 raise NotThereError(
                     f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}: "
-                    "`sluicemq blocked list` shows who is"
+                    "see `sluicemq blocked list`"
                 )
 
     def drop_expired(self) -> int:
-        """Remove what has expired; returns how many. Nobody is let in by it, so no revision is raised."""
+        """Delete expired entries and return their count. Access does not change, so neither does the revision."""
         with self._database.writing() as session:
             gone = delete(BlockedRow).where(BlockedRow.expires_at <= self._database.now_ms())
             return len(session.scalars(gone.returning(BlockedRow.entry_key)).all())

@@ -53,15 +53,15 @@ def _end_ms(block: Block) -> float:
 
 
 def parse_time(text: str) -> int:
-    """A point in time (ISO 8601; UTC where nothing else is said) in milliseconds since 1970.
+    """Parse an ISO 8601 time, UTC by default, into epoch milliseconds.
 
     Raises:
-        InvalidError: It is none.
+        InvalidError: The time is malformed.
     """
     try:
         time = datetime.fromisoformat(text.upper())
     except ValueError:
-        raise InvalidError(f"{text!r} is no time: write it as in 2030-12-31T18:00:00Z") from None
+        raise InvalidError(f"{text!r} is not a valid time: use the form 2030-12-31T18:00:00Z") from None
     return int((time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() * 1000)
 
 

@@ -1,10 +1,9 @@
-"""Authentication providers in their order: the first success lets a client in, a failure turns it away at once.
+"""Runs authentication providers in order; the first success or failure decides.
 
-A provider that knows nothing of a client skips it, and the next one is asked; a client that all have skipped is turned
-away. Where no provider is enabled every client is a DEVICE that may do everything. A provider that breaks is a failure:
-nothing that goes wrong lets anybody in.
+A client that every provider skips is rejected. With no providers, every client is an unrestricted DEVICE. The chain
+fails closed: an exception in a provider rejects the client.
 
-A CONNECT of MQTT 5.0 that names an authentication method is for the provider of that method alone: `converse`.
+An MQTT 5.0 CONNECT with an authentication method goes only to that method's provider; see `converse`.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ from identity.conversation import Conversation, GuardedConversation
 _log = logging.getLogger(__name__)
 
 OPEN = Success(ClientType.DEVICE, NO_RULES, "open")
-"""What everybody gets where no provider is enabled."""
+"""The result for every client when no provider is enabled."""
 
 
 class Provider(Protocol):
-    """One way of telling who a client is."""
+    """An authentication provider."""
 
     @property
     def name(self) -> str:
@@ -32,11 +31,11 @@ class Provider(Protocol):
         ...
 
     async def authenticate(self, attempt: ConnectAttempt) -> Answer:
-        """Judge a CONNECT without an authentication method."""
+        """Authenticate a CONNECT that has no authentication method."""
         ...
 
     async def close(self) -> None:
-        """Let go of connections."""
+        """Release resources."""
         ...
 
 
@@ -46,16 +45,16 @@ class ConversingProvider(Provider, Protocol):
 
     @property
     def methods(self) -> Sequence[str]:
-        """The authentication methods that it knows."""
+        """The supported authentication methods."""
         ...
 
     def converse(self, method: str, attempt: ConnectAttempt, username: str | None = None) -> Conversation:
-        """A conversation by one of its methods.
+        """Start an enhanced authentication exchange.
 
         Args:
             method: One of `methods`.
-            attempt: The CONNECT; in a re-authentication that which the connection began with.
-            username: In a re-authentication the name that was proven first: no other may be proven now.
+            attempt: The connection's CONNECT, also during re-authentication.
+            username: For re-authentication, the name originally verified, which must not change.
         """
         ...
 
@@ -64,18 +63,18 @@ class Chain:
     """The providers of one gateway."""
 
     def __init__(self, providers: Sequence[Provider] = ()) -> None:
-        """`providers` in the order in which they are asked."""
+        """`providers` are tried in order."""
         self._providers = tuple(providers)
         conversing = [each for each in providers if isinstance(each, ConversingProvider)]
         self._by_method = {method: each for each in conversing for method in each.methods}
 
     @property
     def is_open(self) -> bool:
-        """Whether no provider is enabled, so that everybody is let in."""
+        """Whether no provider is enabled, so that every client is accepted."""
         return not self._providers
 
     async def authenticate(self, attempt: ConnectAttempt) -> Success | Failure:
-        """Who this client is, or why it is turned away."""
+        """Return the client's identity, or the reason for rejecting it."""
         if self.is_open:
             return OPEN
         skipped = []
@@ -83,8 +82,8 @@ class Chain:
             try:
                 answer = await provider.authenticate(attempt)
             except Exception:
-                _log.exception("The authentication provider %s broke", provider.name)
-                return Failure(f"{provider.name}: it broke", is_temporary=True)
+                _log.exception("Authentication provider %s failed", provider.name)
+                return Failure(f"{provider.name}: internal error", is_temporary=True)
             if isinstance(answer, Failure):
                 return Failure(f"{provider.name}: {answer.reason}", answer.is_temporary)
             if isinstance(answer, Skipped):
@@ -96,13 +95,13 @@ class Chain:
     def converse(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> Conversation | None:
-        """A conversation by this method (see `ConversingProvider`); None where no provider knows it: 0x8C."""
+        """Start an exchange (see `ConversingProvider`); None if the method is unsupported (reason code 0x8C)."""
         provider = self._by_method.get(method)
         if provider is None:
             return None
         return GuardedConversation(provider.name, provider.converse(method, attempt, username))
 
     async def close(self) -> None:
-        """Let go of what the providers hold."""
+        """Close all providers."""
         for provider in self._providers:
             await provider.close()

@@ -1,7 +1,6 @@
-"""Enhanced authentication (section 4.12, MQTT 5.0) as a conversation: data from the client, data for it, an end.
+"""Enhanced authentication (MQTT 5.0, section 4.12) as a challenge-response exchange.
 
-The gateway carries the data in CONNECT, AUTH and CONNACK, and knows nothing of the method. A re-authentication is a
-conversation of its own on the open connection.
+The gateway relays opaque data in CONNECT, AUTH and CONNACK. Each re-authentication is a new exchange.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Challenge:
-    """Send this in AUTH with the reason 0x18 (continue), and call `go_on` with what comes back."""
+    """Send this in AUTH with reason code 0x18 (continue), and pass the response to `go_on`."""
 
     data: bytes = field(repr=False)
     """The Authentication Data."""
@@ -26,44 +25,47 @@ class Challenge:
 
 @dataclass(frozen=True, slots=True)
 class Proven:
-    """The client is who it says it is: send this in CONNACK, or in AUTH with the reason 0 after a re-authentication."""
+    """Authentication succeeded: send this in CONNACK, or after re-authentication in AUTH with reason code 0."""
 
     success: Success
-    """Who it is."""
     data: bytes = field(repr=False)
-    """The Authentication Data, by which the server proves itself to the client."""
+    """The Authentication Data that authenticates the server to the client."""
 
 
 class Conversation(Protocol):
-    """One conversation with one client. Ends with `Proven` or `Failure`; whatever follows is a failure."""
+    """One exchange with a client. It ends with `Proven` or `Failure`; any later step fails."""
 
     async def start(self, data: bytes | None) -> Challenge | Proven | Failure:
-        """Take the Authentication Data of CONNECT, or of the AUTH that asks for a re-authentication."""
+        """Process the Authentication Data of CONNECT, or of an AUTH that requests re-authentication."""
         ...
 
     async def go_on(self, data: bytes | None) -> Challenge | Proven | Failure:
-        """Take the Authentication Data of the AUTH that answers a challenge."""
+        """Process the Authentication Data of the AUTH that responds to a challenge."""
         ...
 
 
 class GuardedConversation:
-    """A conversation in which what breaks is a failure."""
+    """Turns exceptions in an exchange into temporary failures."""
 
     def __init__(self, name: str, conversation: Conversation) -> None:
-        """`name`: the provider's, for the log."""
+        """`name` identifies the provider in logs."""
         self._name = name
         self._conversation: Conversation | None = conversation
 
     async def start(self, data: bytes | None) -> Challenge | Proven | Failure:
         """As `Conversation.start`."""
         return (
-            self._broken() if self._conversation is None else await self._step(self._conversation.start, data)
+            self._internal_error()
+            if self._conversation is None
+            else await self._step(self._conversation.start, data)
         )
 
     async def go_on(self, data: bytes | None) -> Challenge | Proven | Failure:
         """As `Conversation.go_on`."""
         return (
-            self._broken() if self._conversation is None else await self._step(self._conversation.go_on, data)
+            self._internal_error()
+            if self._conversation is None
+            else await self._step(self._conversation.go_on, data)
         )
 
     async def _step(
@@ -74,9 +76,9 @@ class GuardedConversation:
         try:
             return await step(data)
         except Exception:
-            _log.exception("The authentication provider %s broke", self._name)
+            _log.exception("Authentication provider %s failed", self._name)
             self._conversation = None
-            return self._broken()
+            return self._internal_error()
 
-    def _broken(self) -> Failure:
-        return Failure(f"{self._name}: it broke", is_temporary=True)
+    def _internal_error(self) -> Failure:
+        return Failure(f"{self._name}: internal error", is_temporary=True)

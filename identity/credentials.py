@@ -1,6 +1,6 @@
-"""Credentials as the database keeps them, one class for each kind, and what providers ask of the database.
+"""The kinds of stored credentials, and the providers' lookup interfaces.
 
-Only secrets that are made unreadable stand here: password hashes and salted SCRAM keys. None is shown by `repr`.
+Secrets appear only as password hashes and salted SCRAM keys, which `repr` omits.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MAX_NAME_BYTES = 65_535  # a string in MQTT has a two-byte length
 
 
 class Kind(StrEnum):
-    """How clients prove that credentials are theirs."""
+    """The authentication mechanism of credentials."""
 
     BASIC = "basic"
     X509 = "x509"
@@ -29,21 +29,21 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Described:
-    """What credentials of every kind have."""
+    """Fields common to all kinds of credentials."""
 
     name: str
-    """Unique; what the administration calls them by."""
+    """The unique name used in the CLI and API."""
     client_type: ClientType = ClientType.DEVICE
     rules: Rules = NO_RULES
     id: int | None = None
-    """The database's; None for credentials that are not stored yet."""
+    """The primary key; None until stored."""
     revision: int = 0
-    """That of the change which wrote them last: it grows with each change of any credentials."""
+    """The revision at which they were last written; all credentials share one counter."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BasicCredentials(Described):
-    """A client id, a user name, or both, and a password. What is None may be anything, or missing, in CONNECT."""
+    """A client id, a user name or both, and a password. A None field matches any value in CONNECT, or none."""
 
     kind: ClassVar[Kind] = Kind.BASIC
 
@@ -66,7 +66,7 @@ class X509Credentials(Described):
 
 @dataclass(frozen=True, slots=True)
 class ScramVerifier:
-    """What a server keeps of a password for SCRAM (RFC 5802, section 3): nobody can log in with it."""
+    """The server's SCRAM keys (RFC 5802, section 3), which alone are not enough to log in."""
 
     iterations: int
     salt: bytes = field(repr=False)
@@ -89,12 +89,12 @@ Credentials = BasicCredentials | X509Credentials | ScramCredentials
 
 
 def check_credentials(credentials: Credentials) -> None:
-    """Check credentials before they are stored.
+    """Validate credentials before storing them.
 
     Raises:
-        InvalidError: They could never let anybody in, or say what cannot be.
+        InvalidError: They are malformed or could never authenticate a client.
     """
-    check_name(credentials.name, "name of the credentials", 255)
+    check_name(credentials.name, "credentials name", 255)
     check_rules(credentials.rules)
     match credentials:
         case BasicCredentials():
@@ -112,67 +112,67 @@ def check_credentials(credentials: Credentials) -> None:
         case ScramCredentials():
             check_name(credentials.username, "user name")
             if (prepared := prepared_name(credentials.username)) != credentials.username:
-                raise InvalidError(f"for SCRAM the user name is {prepared!r}: write it so")
+                raise InvalidError(f"SCRAM normalizes the user name to {prepared!r}: use that form")
             if not credentials.verifiers:
                 raise InvalidError(f"the credentials {credentials.name!r} need a password")
 
 
 def unproven_placeholders(credentials: Credentials) -> set[str]:
-    """Placeholders in the rules for which the credentials say no name.
+    """Placeholders in the rules whose values the credentials do not verify.
 
-    For a client id, a client may give any; a user name counts only where it is proven, so such rules allow nothing.
+    A client can choose an unverified client id freely; rules with an unverified user name allow nothing.
     """
     match credentials:
         case BasicCredentials():
             proven = {CLIENT_ID: credentials.client_id, USERNAME: credentials.username}
         case X509Credentials():
-            proven = {USERNAME: credentials.common_name}  # that of the client's own certificate
+            proven = {USERNAME: credentials.common_name}  # the leaf certificate's common name
         case ScramCredentials():
             proven = {USERNAME: credentials.username}
     return {name for name in placeholders(credentials.rules) if proven.get(name) is None}
 
 
 def check_name(name: str, what: str, longest: int = MAX_NAME_BYTES) -> None:
-    """Check a text that stands for somebody; `longest` in bytes of UTF-8.
+    """Validate a name of at most `longest` UTF-8 bytes; `what` labels it in errors.
 
     Raises:
-        InvalidError: It is empty or too long, or no text that MQTT allows.
+        InvalidError: It is empty, too long or not a valid MQTT string.
     """
     if not name:
         raise InvalidError(f"the {what} is empty: give it at least one character")
     try:
         length = len(name.encode())
     except UnicodeEncodeError:
-        raise InvalidError(f"the {what} is not valid UTF-8: write it anew") from None
+        raise InvalidError(f"the {what} is not valid UTF-8: retype it") from None
     if length > longest:
         raise InvalidError(f"the {what} has {length} bytes of UTF-8, {longest} are allowed: shorten it")
     if "\0" in name:
-        raise InvalidError(f"the {what} holds U+0000, which MQTT forbids: take it out")
+        raise InvalidError(f"the {what} contains U+0000, which MQTT forbids: remove it")
 
 
 class X509Lookup(Protocol):
-    """What the X.509 provider asks of the database. Blocking: call it in a thread."""
+    """The X.509 provider's database queries. Blocking: call them in a thread."""
 
     def x509(self) -> Sequence[X509Credentials]:
-        """All of this kind, exact names before patterns, each by name.
+        """All X.509 credentials: exact names first, then patterns, each sorted by name.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer (`identity.errors`).
+            DatabaseUnavailableError: The database is unavailable (`identity.errors`).
         """
         ...
 
     def revision(self) -> int:
-        """Grows with each change of any credentials; cheap, so that what was read may be kept until it grows."""
+        """A counter that increases with every credentials change; cheap enough to validate a cache."""
         ...
 
 
 class ScramLookup(Protocol):
-    """What the SCRAM provider asks of the database. Blocking: call it in a thread."""
+    """The SCRAM provider's database query. Blocking: call it in a thread."""
 
     def scram(self, username: str) -> ScramCredentials | None:
-        """Those of a user name; None where there are none.
+        """A user's SCRAM credentials, if any.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer (`identity.errors`).
+            DatabaseUnavailableError: The database is unavailable (`identity.errors`).
         """
         ...

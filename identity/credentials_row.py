@@ -1,4 +1,4 @@
-"""Credentials to and from their row, and the keys that they are found by."""
+"""Converts credentials to and from database rows, and computes their lookup keys."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ from identity.models import CredentialsRow
 
 
 def key_of(*values: str | bool | None) -> str:
-    """One key of several values, in which None differs from every text."""
+    """Hash several values into one key; None is distinct from every string."""
     return hashlib.sha256(json.dumps(values).encode()).hexdigest()
 
 
 def basic_key(client_id: str | None, username: str | None) -> str:
-    """What basic credentials for a client id, a user name, or both are found by."""
+    """The lookup key of basic credentials."""
     return key_of(Kind.BASIC, client_id, username)
 
 
 def scram_key(username: str) -> str:
-    """What SCRAM credentials are found by."""
+    """The lookup key of SCRAM credentials."""
     return key_of(Kind.SCRAM, username)
 
 
@@ -48,7 +48,7 @@ def lookup_key(credentials: Credentials) -> str:
 
 
 def read(row: CredentialsRow | Row[Any]) -> Credentials:
-    """The credentials that a row holds, or a row of a query with the same columns."""
+    """Decode an ORM row, or a result row with the same columns."""
     rules = Rules(_decode_patterns(row.publish_rules), _decode_patterns(row.subscribe_rules))
     client_type = ClientType(row.client_type)
     match Kind(row.kind):
@@ -70,7 +70,7 @@ def read(row: CredentialsRow | Row[Any]) -> Credentials:
 
 
 def write(row: CredentialsRow, credentials: Credentials, revision: int) -> None:
-    """Make a row hold credentials, whatever it held before."""
+    """Overwrite a row with these credentials."""
     for column, value in columns(credentials, revision).items():
         setattr(row, column, value)
 

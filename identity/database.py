@@ -1,7 +1,7 @@
-"""Opens the database of identity, and keeps a revision for each group of its tables.
+"""The identity database, with a revision counter for each group of tables.
 
-Every change raises its group's revision in its own transaction, and changes of one group wait for one another: whoever
-sees a revision sees all changes up to it. Blocking throughout: a gateway calls it in a thread.
+Every change increments its group's revision in the same transaction, which serializes the group's changes: a reader
+that sees a revision sees all changes up to it. All calls block, so gateways make them in a thread.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ class Group(StrEnum):
 
 
 class Database:
-    """A database whose tables are up to date. `open_database` makes one; the repositories work on it."""
+    """A migrated database, created by `open_database` and shared by the repositories."""
 
     def __init__(self, engine: Engine, shown_url: str, clock: Callable[[], float] = time.time) -> None:
-        """`engine` as `identity.engine.create` makes it; `shown_url` has no password; `clock`: seconds since 1970."""
+        """`engine` comes from `identity.engine.create`; `shown_url` has no password; `clock` returns epoch seconds."""
         self._engine = engine
         self._reader = sql_engine.reading(engine)
         self._writer = sql_engine.writing(engine)
@@ -47,56 +47,56 @@ class Database:
         self._clock = clock
 
     def revisions(self) -> dict[Group, int]:
-        """The revision of each group; one small query, to be asked every second."""
+        """The revision of each group; cheap enough to poll every second."""
         with self.asking() as connection:
             rows = connection.execute(_REVISIONS).all()
         known = {row.table_group: row.revision for row in rows}
         return {group: known[group] for group in Group}
 
     def close(self) -> None:
-        """Let go of all connections."""
+        """Close all connections."""
         self._engine.dispose()
 
     def now_ms(self) -> int:
-        """Milliseconds since 1970."""
+        """The current time in epoch milliseconds."""
         return int(self._clock() * 1000)
 
     @contextmanager
     def reading(self) -> Iterator[Session]:
-        """A transaction that sees one state of the database throughout.
+        """A transaction that reads from one snapshot.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer.
+            DatabaseUnavailableError: The database is unavailable.
         """
-        with self._reaching(), Session(self._reader) as session, session.begin():
+        with self._translating_errors(), Session(self._reader) as session, session.begin():
             yield session
 
     @contextmanager
     def asking(self) -> Iterator[Connection]:
-        """The same for statements that are made beforehand, which a `Session` would only slow down.
+        """Like `reading`, for prebuilt statements, which a `Session` would only slow down.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer.
+            DatabaseUnavailableError: The database is unavailable.
         """
-        with self._reaching(), self._reader.begin() as connection:
+        with self._translating_errors(), self._reader.begin() as connection:
             yield connection
 
     @contextmanager
     def writing(self) -> Iterator[Session]:
-        """A transaction that writes what has no revision; it is undone when the block raises.
+        """A transaction for writes that need no new revision; rolled back if the block raises.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer.
+            DatabaseUnavailableError: The database is unavailable.
         """
-        with self._reaching(), Session(self._writer) as session, session.begin():
+        with self._translating_errors(), Session(self._writer) as session, session.begin():
             yield session
 
     @contextmanager
     def changing(self, group: Group) -> Iterator[tuple[Session, int]]:
-        """A transaction that changes a group, and the revision that it makes; undone, both, when the block raises.
+        """A transaction that changes a group, with its new revision; both are rolled back if the block raises.
 
         Raises:
-            DatabaseUnavailableError: The database does not answer.
+            DatabaseUnavailableError: The database is unavailable.
         """
         with self.writing() as session:
             raised = (
@@ -108,7 +108,7 @@ class Database:
             yield session, session.scalars(raised).one()
 
     @contextmanager
-    def _reaching(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         try:
             yield
         except exc.SQLAlchemyError as error:
@@ -116,15 +116,15 @@ class Database:
 
 
 def open_database(url: str, *, clock: Callable[[], float] = time.time) -> Database:
-    """Open a database once it answers; its tables are made, or brought up to date, if need be.
+    """Connect to the identity database and apply pending migrations.
 
     Args:
-        url: `sqlite:///file` (four slashes for an absolute path; the file is made readable for its owner only) or
+        url: `sqlite:///file` (four slashes for an absolute path; the file gets mode 0600) or
             `postgresql://[user:password@]host[:port]/database`.
-        clock: Seconds since 1970; a test's own.
+        clock: Returns epoch seconds.
 
     Raises:
-        DatabaseUrlError: The URL names no database that there is.
-        DatabaseUnavailableError: It does not answer.
+        DatabaseUrlError: The URL is invalid or unsupported.
+        DatabaseUnavailableError: The database is unavailable.
     """
     return Database(create(url), shown(url), clock)

@@ -1,4 +1,4 @@
-"""Which databases identity may be in, and who may read a file of SQLite; the connections are stores.sql_engine's."""
+"""Creates the identity database's engine with `stores.sql_engine`, and restricts access to an SQLite file."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from stores import sql_engine
 
 _SCHEMES = ("sqlite", "postgresql", "postgresql+psycopg")
-_MIGRATION_LOCK = 0x51_1D  # any number that all of SluiceMQ's processes take for PostgreSQL's advisory lock
+_MIGRATION_LOCK = 0x51_1D  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 _OWNER_ONLY = 0o600
 
 
 def create(url: str) -> Engine:
-    """An engine on a database whose tables are up to date.
+    """Create an engine and apply pending migrations.
 
     Raises:
-        DatabaseUrlError: The URL cannot be read, or its driver is not installed.
-        DatabaseUnavailableError: The database does not answer.
+        DatabaseUrlError: The URL is invalid, or its driver is not installed.
+        DatabaseUnavailableError: The database is unavailable.
     """
     scheme = url.partition("://")[0].lower()
     if scheme not in _SCHEMES:
-        # Not a word of the rest, which may be anything, a password too.
-        raise DatabaseUrlError("the database's URL must begin with sqlite:/// or postgresql://")
+        # Do not quote the URL: it may contain a password anywhere.
+        raise DatabaseUrlError("the database URL must begin with sqlite:/// or postgresql://")
     try:
         parsed = sql_engine.parse_url(url)
         engine = (
@@ -40,8 +40,8 @@ def create(url: str) -> Engine:
         if isinstance(error, DatabaseUrlError):
             raise
         raise DatabaseUrlError(
-            f"the database's URL {scheme}://… cannot be read: write {scheme}://user:password@host:port/database, and "
-            "signs such as @ : / in the password as %40 %3A %2F"
+            f"invalid database URL {scheme}://…: use {scheme}://user:password@host:port/database, and "
+            "encode characters such as @ : / in the password as %40 %3A %2F"
         ) from None
     try:
         sql_engine.migrate(engine, files("identity.migrations"), _MIGRATION_LOCK)
@@ -52,24 +52,24 @@ def create(url: str) -> Engine:
 
 
 def shown(url: str) -> str:
-    """A URL as logs and errors may show it: without password, even one with signs that do not belong there."""
+    """Redact a URL for logs and errors, even if its password has unescaped characters."""
     without_password = re.sub(r"^([^:/]+://[^:/@]*):.*@", r"\1:***@", url, flags=re.DOTALL)
     return without_password.partition("?")[0]
 
 
 def _sqlite(url: URL) -> Engine:
     if not url.database or url.database == ":memory:":
-        raise DatabaseUrlError("a database in SQLite needs a file: write sqlite:///identity.db")
+        raise DatabaseUrlError("an SQLite database needs a file: use a URL such as sqlite:///identity.db")
     path = Path(url.database)
     if not path.parent.is_dir():
-        raise DatabaseUrlError(f"the folder {path.parent} of the database's file does not exist: make it")
-    _keep_to_owner(path)
-    # What was changed must not come back after a crash of the machine: a password, or a block.
+        raise DatabaseUrlError(f"the database directory {path.parent} does not exist: create it")
+    _restrict_to_owner(path)
+    # A machine crash must not undo a password change or a block.
     return sql_engine.sqlite(url, "FULL", hide_parameters=True)
 
 
-def _keep_to_owner(path: Path) -> None:
-    """Make the file, if it is not there, so that nobody else can ever open it; an older one is mended."""
+def _restrict_to_owner(path: Path) -> None:
+    """Create the file with owner-only permissions, or restrict an existing file that we own."""
     try:
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _OWNER_ONLY)
         try:
@@ -79,4 +79,4 @@ def _keep_to_owner(path: Path) -> None:
         finally:
             os.close(file)
     except OSError as error:
-        raise DatabaseUrlError(f"the database's file {path} cannot be opened: {error.strerror}") from error
+        raise DatabaseUrlError(f"the database file {path} cannot be opened: {error.strerror}") from error

@@ -1,47 +1,47 @@
-"""Errors of identity.
+"""Identity errors.
 
 IdentityError
-├── DatabaseUrlError (also a ValueError)   the URL names no database that there is
-├── DatabaseUnavailableError               the database does not answer, or refuses
-├── InvalidError (also a ValueError)       what was given cannot be: a pattern, a name, an address …
-├── AlreadyThereError                      there is one with that name, or for that client
-├── NotThereError                          there is none with that name
-└── LastAdministratorError                 without that user nobody could add users any more
+├── DatabaseUrlError (also a ValueError)   the URL is invalid or unsupported
+├── DatabaseUnavailableError               the database is unreachable or rejected the request
+├── InvalidError (also a ValueError)       invalid input, such as a pattern, name or address
+├── AlreadyThereError                      an entry with that name, or for that client, exists
+├── NotThereError                          the entry does not exist
+└── LastAdministratorError                 the change would leave no administrator
 
-No message ever holds a password, a hash, or a URL's password.
+Messages never contain a password, including a URL's, or a hash.
 """
 
 from __future__ import annotations
 
 
 class IdentityError(Exception):
-    """Something is wrong; the message is one sentence."""
+    """Base class of identity errors; the message is one sentence."""
 
 
 class DatabaseUrlError(IdentityError, ValueError):
-    """The URL names no database that there is."""
+    """The URL is invalid or unsupported."""
 
 
 class DatabaseUnavailableError(IdentityError):
-    """The database does not answer, or refuses. Nothing is known to be written; trying again later is right."""
+    """The database is unreachable or rejected the request. A write may or may not have been applied; retry later."""
 
     def __init__(self, url: str, reason: str) -> None:
-        """`url` without its password; `reason` as the driver tells it."""
+        """`url` without its password; `reason` is the driver's message."""
         super().__init__(f"the database at {url} cannot be used: {reason}")
         self.url = url
 
 
 class InvalidError(IdentityError, ValueError):
-    """What was given cannot be; the message says what to change."""
+    """The input is invalid; the message says what to change."""
 
 
 class AlreadyThereError(IdentityError):
-    """There is one already, and only one can be."""
+    """A conflicting entry exists."""
 
 
 class NotThereError(IdentityError):
-    """There is none of that name."""
+    """The entry does not exist."""
 
 
 class LastAdministratorError(IdentityError):
-    """Without that user, or with another role of its, nobody could add users any more."""
+    """The change would leave no administrator."""

@@ -1,7 +1,7 @@
-"""Who is logged in to the administration, and the tokens of programs.
+"""Console logins and API tokens.
 
-A token is random, and only its hash is kept. A user that is removed, or gets another password, is logged out at once;
-another role counts from the next request on.
+Tokens are random and stored only as hashes. Removing a user or changing their password revokes their tokens
+immediately; a role change applies from the next request.
 """
 
 from __future__ import annotations
@@ -23,43 +23,42 @@ _TOKEN_BYTES = 32
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A token that is valid, and whose."""
+    """The owner and lifetime of a valid token."""
 
     user: str
     role: Role
     name: str | None
-    """What its user calls a program's token; None for a browser's."""
+    """The name of an API token; None for a browser login."""
     created_at_ms: int
-    """Since 1970."""
+    """Epoch milliseconds."""
     expires_at_ms: int
-    """Since 1970."""
+    """Epoch milliseconds."""
 
 
 class Logins:
-    """The logins of a database.
+    """The repository of logins and API tokens.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database) -> None:
-        """Of this database."""
         self._database = database
 
     def open(self, user: str, seconds: float, name: str | None = None) -> str:
-        """A new token for a user, valid so long. It cannot be read again.
+        """Issue a token. It cannot be retrieved later.
 
         Args:
-            user: Whose.
-            seconds: How long it is valid.
-            name: For a program's token, what it is called; each user's names are unique.
+            user: The owner.
+            seconds: The lifetime.
+            name: The name of an API token, unique per user.
 
         Raises:
-            NotThereError: There is no such user.
-            AlreadyThereError: The user has a token of that name.
-            InvalidError: The name cannot be.
+            NotThereError: The user does not exist.
+            AlreadyThereError: The user has a token with that name.
+            InvalidError: The name is invalid.
         """
         if name is not None:
-            check_name(name, "token's name", 255)
+            check_name(name, "token name", 255)
         token = secrets.token_urlsafe(_TOKEN_BYTES)
         now = self._database.now_ms()
         with self._database.writing() as session:
@@ -74,7 +73,7 @@ class Logins:
                 ).one_or_none()
             ):
                 raise AlreadyThereError(
-                    f"there is a token {name!r} already: remove it, or choose another name"
+                    f"the token {name!r} already exists: remove it, or choose another name"
                 )
             expires_at = now + int(seconds * 1000)
             session.add(
@@ -85,8 +84,8 @@ class Logins:
         return token
 
     def find(self, token: str) -> Login | None:
-        """Whose token it is, with the role that the user has now; None: it is not valid."""
-        chosen = (
+        """A token's login, with the user's current role; None if the token is unknown or expired."""
+        query = (
             select(
                 LoginRow.name.label("token_name"),
                 LoginRow.created_at,
@@ -98,37 +97,37 @@ class Logins:
             .where(LoginRow.token_key == _key(token), LoginRow.expires_at > self._database.now_ms())
         )
         with self._database.asking() as connection:
-            row = connection.execute(chosen).one_or_none()
+            row = connection.execute(query).one_or_none()
         if row is None:
             return None
         return Login(row.name, Role(row.role), row.token_name, row.created_at, row.expires_at)
 
     def list_tokens(self, user: str | None = None) -> list[Login]:
-        """The programs' tokens that are valid, by user and name; of one user, or of all."""
-        chosen = (
+        """The unexpired API tokens of one user or all, sorted by user and name."""
+        query = (
             select(LoginRow, UserRow)
             .join(UserRow, UserRow.id == LoginRow.user_id)
             .where(LoginRow.name.is_not(None), LoginRow.expires_at > self._database.now_ms())
             .order_by(UserRow.name, LoginRow.name)
         )
         if user is not None:
-            chosen = chosen.where(UserRow.name == user)
+            query = query.where(UserRow.name == user)
         with self._database.reading() as session:
             return [
                 Login(owner.name, Role(owner.role), row.name, row.created_at, row.expires_at)
-                for row, owner in session.execute(chosen)
+                for row, owner in session.execute(query)
             ]
 
     def close(self, token: str) -> None:
-        """Make a token invalid; nothing happens where it is."""
+        """Revoke a token, if it exists."""
         with self._database.writing() as session:
             session.execute(delete(LoginRow).where(LoginRow.token_key == _key(token)))
 
     def remove_token(self, user: str, name: str) -> None:
-        """Make a program's token invalid.
+        """Revoke an API token by name.
 
         Raises:
-            NotThereError: The user has none of that name.
+            NotThereError: The user has no such token.
         """
         owner = select(UserRow.id).where(UserRow.name == user).scalar_subquery()
         gone = delete(LoginRow).where(LoginRow.user_id == owner, LoginRow.name == name)
@@ -138,5 +137,5 @@ class Logins:
 
 
 def _key(token: str) -> str:
-    # Tokens have 256 random bits: nothing is gained by making this slow, or by salt.
+    # Tokens have 256 random bits, so they need neither a slow hash nor a salt.
     return hashlib.sha256(token.encode(errors="replace")).hexdigest()

@@ -1,7 +1,7 @@
-"""The tables as they are now; `identity/migrations` is how they came about, docs/identity.md what they hold.
+"""The current schema of the identity database (docs/identity.md); changes need a migration.
 
-Times are milliseconds since 1970. A `*_key` is a SHA-256 in hex of what must be unique: a client id may be longer than
-PostgreSQL's indexes allow.
+Times are epoch milliseconds. A `*_key` is the hex SHA-256 of a unique value, since a client id may be too long for a
+PostgreSQL index.
 """
 
 from __future__ import annotations
@@ -11,20 +11,20 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
 
 class Model(DeclarativeBase):
-    """What all tables are registered with."""
+    """The declarative base of all tables."""
 
     type_annotation_map = {str: Text, int: BigInteger}  # noqa: RUF012
 
 
 class RevisionRow(Model):
-    """How often a group of tables has been changed."""
+    """The change counter of a group of tables."""
 
     __tablename__ = "identity_revision"
     table_group: Mapped[str] = mapped_column(primary_key=True)
     revision: Mapped[int]
 
 
-# SQLite counts upwards by itself only with a column of type INTEGER; autoincrement: no id is ever given twice.
+# SQLite generates ids only for INTEGER columns; AUTOINCREMENT prevents their reuse.
 def _id() -> Mapped[int]:
     return mapped_column(BigInteger().with_variant(Integer, "sqlite"), primary_key=True, autoincrement=True)
 
@@ -39,14 +39,14 @@ class CredentialsRow(Model):
     kind: Mapped[str] = mapped_column(index=True)
     client_type: Mapped[str]
     lookup_key: Mapped[str] = mapped_column(unique=True)
-    """Of what a client is found by."""
+    """See `identity.credentials_row.lookup_key`."""
     client_id: Mapped[str | None]
     username: Mapped[str | None]
     password_hash: Mapped[str | None]
     common_name: Mapped[str | None]
     is_pattern: Mapped[bool]
     verifiers: Mapped[str | None]
-    """JSON: by mechanism, a list of iterations, and in hex salt, stored key, server key."""
+    """JSON: mechanism → [iterations, salt, stored key, server key], the last three in hex."""
     publish_rules: Mapped[str | None]
     """JSON list of patterns, as in `subscribe_rules`; null: everything is allowed."""
     subscribe_rules: Mapped[str | None]
@@ -54,7 +54,7 @@ class CredentialsRow(Model):
 
 
 class UserRow(Model):
-    """Users of the administration."""
+    """Users of the console and admin API."""
 
     __tablename__ = "admin_user"
     __table_args__ = {"sqlite_autoincrement": True}  # noqa: RUF012
@@ -65,7 +65,7 @@ class UserRow(Model):
 
 
 class UserCredentialsRow(Model):
-    """How a user of the administration logs in; a table of its own, so that who lists users reads no hashes."""
+    """An admin user's password hash; a separate table, so that listing users reads no hashes."""
 
     __tablename__ = "admin_user_credentials"
     user_id: Mapped[int] = mapped_column(primary_key=True, autoincrement=False)
@@ -74,11 +74,11 @@ class UserCredentialsRow(Model):
 
 
 class LoginRow(Model):
-    """A browser that is logged in, or a token of a program, which has a name."""
+    """A browser login, or an API token if it has a name."""
 
     __tablename__ = "admin_login"
     token_key: Mapped[str] = mapped_column(primary_key=True)
-    """SHA-256 of the token, in hex: whoever reads this table cannot log in with it."""
+    """Hex SHA-256 of the token, so that the table reveals no usable token."""
     user_id: Mapped[int] = mapped_column(index=True)
     name: Mapped[str | None]
     created_at: Mapped[int]
@@ -86,7 +86,7 @@ class LoginRow(Model):
 
 
 class SharedSubscriptionRow(Model):
-    """Entities of shared subscriptions of APPLICATIONs."""
+    """Shared-subscription topics for APPLICATION clients."""
 
     __tablename__ = "shared_subscription"
     filter_key: Mapped[str] = mapped_column(primary_key=True)
@@ -95,7 +95,7 @@ class SharedSubscriptionRow(Model):
 
 
 class AuthenticationRow(Model):
-    """What is chosen about authentication providers."""
+    """The stored configuration of authentication providers."""
 
     __tablename__ = "authentication_choice"
     part: Mapped[str] = mapped_column(primary_key=True)
@@ -105,11 +105,11 @@ class AuthenticationRow(Model):
 
 
 class BlockedRow(Model):
-    """Who may not connect."""
+    """Block list entries."""
 
     __tablename__ = "blocked_client"
     entry_key: Mapped[str] = mapped_column(primary_key=True)
-    """Of the next three."""
+    """Hash of `subject`, `value` and `is_pattern`."""
     subject: Mapped[str]
     value: Mapped[str]
     is_pattern: Mapped[bool]
@@ -119,7 +119,7 @@ class BlockedRow(Model):
 
 
 class UnauthorizedRow(Model):
-    """Clients that were turned away lately; one row for each client id."""
+    """Recently rejected clients; one row per client id."""
 
     __tablename__ = "unauthorized_client"
     client_key: Mapped[str] = mapped_column(primary_key=True)

@@ -1,6 +1,6 @@
-"""Passwords made unreadable: Argon2id hashes, and verifiers for SCRAM.
+"""Password hashing: Argon2id hashes and SCRAM verifiers.
 
-All of it takes time on purpose, some 25 ms of a processor each: call it in a thread, never on the event loop.
+Deliberately slow, about 25 ms of CPU each: call it in a thread, never on the event loop.
 """
 
 from __future__ import annotations
@@ -18,10 +18,9 @@ from identity.mosquitto_hashes import MosquittoHash
 
 SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 
-# What OWASP asks for at least: 19 MiB, two passes, one lane. More would let clients that connect at once, each with a
-# check under way, take a gateway's memory.
+# The OWASP minimum: 19 MiB, two passes, one lane. With more, concurrent logins could exhaust a gateway's memory.
 _HASHER = PasswordHasher(time_cost=2, memory_cost=19_456, parallelism=1)
-# At each connection the client, perhaps a small device, computes as many rounds.
+# The client, possibly a small device, runs this many iterations on every connection.
 SCRAM_ITERATIONS = 10_000
 
 _ARGON2ID = re.compile(
@@ -34,7 +33,7 @@ _MAX_PBKDF2_ITERATIONS = 1_000_000
 
 
 def hash_password(password: bytes) -> str:
-    """An Argon2id hash with a salt of its own. Blocking.
+    """An Argon2id hash with a random salt. Blocking.
 
     Raises:
         InvalidError: The password is empty.
@@ -64,11 +63,11 @@ def check_hash(password_hash: str) -> None:
 
 
 def is_password(password: bytes, password_hash: str) -> bool:
-    """Whether a hash was made of this password; False also for what is no hash. Blocking."""
+    """Verify a password; False also if the hash is malformed. Blocking."""
     if mosquitto := MosquittoHash.parse(password_hash):
         if mosquitto.matches(password):
             return True
-        spend_a_check(
+        verify_dummy_hash(
             password
         )  # these hashes are fast, and a quick rejection would reveal that the user exists
         return False
@@ -78,16 +77,16 @@ def is_password(password: bytes, password_hash: str) -> bool:
         return False
 
 
-def spend_a_check(password: bytes) -> None:
-    """Take as long as `is_password`, so that the time tells nobody whether there was a hash to check. Blocking."""
-    is_password(password, _nobodys_hash())
+def verify_dummy_hash(password: bytes) -> None:
+    """Verify against a dummy hash, so that timing does not reveal whether a user exists. Blocking."""
+    is_password(password, _dummy_hash())
 
 
 def scram_verifiers(password: str, iterations: int = SCRAM_ITERATIONS) -> dict[str, ScramVerifier]:
-    """A verifier for each mechanism, with a salt of its own. Blocking.
+    """A separately salted verifier for each mechanism. Blocking.
 
     Raises:
-        InvalidError: The password is empty, or holds what no password in SCRAM may (RFC 4013).
+        InvalidError: The password is empty or has characters that SASLprep prohibits (RFC 4013).
     """
     if not password:
         raise InvalidError("the password is empty: give it at least one character")
@@ -106,5 +105,5 @@ def scram_verifiers(password: str, iterations: int = SCRAM_ITERATIONS) -> dict[s
 
 
 @lru_cache(maxsize=1)
-def _nobodys_hash() -> str:
+def _dummy_hash() -> str:
     return _HASHER.hash(b"nobody's")

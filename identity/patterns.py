@@ -1,7 +1,7 @@
-"""Patterns of rules: RE2, which takes linear time whatever pattern and text are, with placeholders for the client.
+"""Rule patterns: RE2, which always matches in linear time, with client placeholders.
 
-A pattern must match the whole text. `.` stands for any character. `${clientid}` and `${username}` stand for the
-client's own, literally: whatever characters a name holds, it means itself and nothing more.
+A pattern must match the whole string, and `.` matches any character. `${clientid}` and `${username}` are replaced by
+the client's values, escaped so that they match literally.
 """
 
 from __future__ import annotations
@@ -17,18 +17,18 @@ from contracts.topics import stays_within_level
 from identity.errors import InvalidError
 
 MAX_PATTERN = 1_000
-"""Characters in a pattern; more is a mistake, not a rule."""
+"""Maximum length in characters; a longer pattern is probably a mistake."""
 CLIENT_ID, USERNAME = "${clientid}", "${username}"
-KEPT = 2_048
-"""Compiled patterns of a process, some 10 KiB each."""
+PATTERN_CACHE_SIZE = 2_048
+"""Compiled patterns cached per process, about 10 KiB each."""
 
-_MAX_MEMORY = 1 << 20  # of one compiled pattern: its program, and what RE2 keeps of states that it has met
-# In a placeholder's stead where a pattern is only tried.
+_MAX_MEMORY = 1 << 20  # per compiled pattern, including RE2's state cache
+# Replaces placeholders during validation.
 _SAMPLE = "x"
 
 
 class Kind(StrEnum):
-    """What a pattern consists of, as far as it matters here."""
+    """The token types that substitution and wildcard checks distinguish."""
 
     QUOTED = "quoted"
     ESCAPE = "escape"
@@ -50,47 +50,43 @@ _PARTS = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 
-# Then `.*` would not be everything any more, which identity.wildcards counts on.
+# Without the s flag, `.*` would not match everything, which identity.wildcards relies on.
 _STOPS_AT_LINES = re.compile(r"\(\?[a-zA-Z]*-[a-zA-Z]*s")
 
 
 def check_pattern(pattern: str, *, placeholders: bool = True) -> None:
-    """Check a pattern before it is stored.
+    """Validate a pattern before storing it.
 
     Raises:
-        InvalidError: RE2 cannot read it, it is too long, or a placeholder stands where it cannot be filled in.
+        InvalidError: It is invalid RE2, is too long, or has an unknown or misplaced placeholder.
     """
     if not pattern:
         raise InvalidError(
             "a pattern is empty: write .* to match everything, or leave it out to match nothing"
         )
     if len(pattern) > MAX_PATTERN:
-        raise InvalidError(
-            f"a pattern has {len(pattern)} characters, {MAX_PATTERN} are allowed: write several"
-        )
+        raise InvalidError(f"a pattern has {len(pattern)} characters, {MAX_PATTERN} are allowed: split it")
     if _STOPS_AT_LINES.search(pattern):
         raise InvalidError(
-            f"the pattern {pattern!r} unsets the flag s: leave that out, . matches line ends here"
+            f"the pattern {pattern!r} unsets the flag s, but . must match newlines: keep it set"
         )
     for kind, text in parts(pattern):
         if kind in (Kind.QUOTED, Kind.CLASS) and (CLIENT_ID in text or USERNAME in text):
-            raise InvalidError(
-                f"the pattern {pattern!r} has a placeholder within {text!r}: move it out of there"
-            )
+            raise InvalidError(f"the pattern {pattern!r} has a placeholder within {text!r}: move it outside")
         if kind is not Kind.PLACEHOLDER:
             continue
         if not placeholders:
             raise InvalidError(
-                f"the pattern {pattern!r} holds {text}, which has no meaning here: take it out"
+                f"the pattern {pattern!r} contains {text}, but placeholders are not supported here: remove it"
             )
         if text not in (CLIENT_ID, USERNAME):
             raise InvalidError(
-                f"the pattern {pattern!r} holds {text}: the only placeholders are {CLIENT_ID} and {USERNAME}"
+                f"the pattern {pattern!r} contains {text}: the only placeholders are {CLIENT_ID} and {USERNAME}"
             )
     try:
         _compile(_filled(pattern, lambda _: _SAMPLE))
     except (re2.error, UnicodeEncodeError) as error:
-        raise InvalidError(f"the pattern {pattern!r} cannot be read: {_text(error)}") from None
+        raise InvalidError(f"the pattern {pattern!r} is invalid: {_text(error)}") from None
 
 
 def placeholders_of(pattern: str) -> set[str]:
@@ -99,9 +95,9 @@ def placeholders_of(pattern: str) -> set[str]:
 
 
 def fill(pattern: str, client_id: str, username: str | None) -> str | None:
-    """A checked pattern with a client's names in it, for `matches`; None where it must not match anything.
+    """Substitute a client's names into a validated pattern, for `matches`.
 
-    That is so where a name that it asks for is missing, or would not stay within its level (`stays_within_level`).
+    Returns None, meaning no match, if a required name is missing or fails `stays_within_level`.
     """
     values = {CLIENT_ID: client_id, USERNAME: username}
     used = {name: values.get(name) for name in placeholders_of(pattern)}
@@ -111,27 +107,27 @@ def fill(pattern: str, client_id: str, username: str | None) -> str | None:
 
 
 def matches(filled: str, text: str) -> bool:
-    """Tell whether a pattern without placeholders, or with all filled in, matches the whole text.
+    """Whether a pattern, with any placeholders substituted, matches the whole string.
 
-    What cannot be compiled (a name was too long for RE2's memory) or is no text in UTF-8 matches nothing.
+    False if the pattern does not compile (a long name can exceed RE2's memory limit) or the text is not valid UTF-8.
     """
     compiled = _compiled(filled)
     try:
-        # Bytes: for them RE2's binding does not count characters.
+        # With bytes, the RE2 binding skips computing character offsets.
         return compiled is not None and compiled.fullmatch(text.encode()) is not None
     except UnicodeEncodeError:
         return False
 
 
 def parts(pattern: str) -> Iterator[tuple[Kind, str]]:
-    """A pattern in pieces, which together are the pattern."""
+    """Split a pattern into tokens, losslessly."""
     for found in _PARTS.finditer(pattern):
         yield Kind(found.lastgroup or Kind.OTHER), found.group()
 
 
-@lru_cache(maxsize=KEPT)
+@lru_cache(maxsize=PATTERN_CACHE_SIZE)
 def _compiled(filled: str) -> re2._Regexp[str] | None:
-    """Compiled, or None where that is not possible, which may take RE2 long to find out."""
+    """Compile a pattern, or return None. Failures are cached too, since they can be slow."""
     try:
         return _compile(filled)
     except (re2.error, UnicodeEncodeError):
@@ -140,15 +136,15 @@ def _compiled(filled: str) -> re2._Regexp[str] | None:
 
 def _compile(filled: str) -> re2._Regexp[str]:
     options = re2.Options()
-    options.log_errors = False  # RE2 would write to stderr by itself
-    options.dot_nl = True  # a topic may hold line ends, and `.*` means all topics
+    options.log_errors = False  # otherwise RE2 writes to stderr
+    options.dot_nl = True  # topics may contain newlines, and `.*` must match them all
     options.max_mem = _MAX_MEMORY
     return re2.compile(filled, options)
 
 
 def _filled(pattern: str, value: Callable[[str], str]) -> str:
-    # A group of its own keeps what follows, such as `*`, from changing the name's last character only; -i keeps a
-    # pattern that ignores case from taking one client for another.
+    # The group makes a following quantifier apply to the whole name; -i stops a case-insensitive pattern from
+    # matching another client's name.
     return "".join(
         f"(?-i:{re2.escape(value(text))})" if kind is Kind.PLACEHOLDER else text
         for kind, text in parts(pattern)
@@ -156,5 +152,5 @@ def _filled(pattern: str, value: Callable[[str], str]) -> str:
 
 
 def _text(error: Exception) -> str:
-    said = error.args[0] if error.args else error
-    return said.decode(errors="replace") if isinstance(said, bytes) else str(said)
+    message = error.args[0] if error.args else error
+    return message.decode(errors="replace") if isinstance(message, bytes) else str(message)

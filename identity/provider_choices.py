@@ -1,7 +1,6 @@
-"""What the database chooses about authentication providers, beside the environment: a value, and how it is checked.
+"""The provider configuration stored in the database, and its validation.
 
-The environment of a gateway stands above it, setting by setting: whoever runs a gateway can fix there what nobody is to
-change over HTTP.
+A gateway's environment overrides it setting by setting, so operators can pin values that the API must not change.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from identity.settings import PROVIDERS, SETTINGS, CredentialsLookup, settings_o
 
 @dataclass(frozen=True, slots=True)
 class ProviderChoices:
-    """All that is chosen."""
+    """The stored provider order and settings."""
 
     order: tuple[str, ...] | None = None
-    """The enabled providers in their order; None: nothing is chosen, the environment alone counts."""
+    """The enabled providers in order; None leaves this to the environment."""
     settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """By provider, its settings by name, as JSON has them; secrets too."""
+    """Provider → setting → JSON value, including secrets."""
 
     def of(self, name: str) -> Mapping[str, Any]:
         """The settings of a provider."""
@@ -34,31 +33,31 @@ class ProviderChoices:
 
 
 def provider_settings(name: str) -> type[ProviderSettings]:
-    """The settings that a provider has.
+    """A provider's settings class.
 
     Raises:
         NotThereError: There is no such provider.
     """
     if name not in SETTINGS:
-        raise NotThereError(f"there is no provider {name!r}: take one of {', '.join(PROVIDERS)}")
+        raise NotThereError(f"there is no provider {name!r}: use one of {', '.join(PROVIDERS)}")
     return SETTINGS[name]
 
 
 def secrets_of(name: str) -> frozenset[str]:
-    """The settings of a provider that nobody may be shown."""
+    """The names of a provider's secret settings, which must never be displayed."""
     return _of_type(provider_settings(name), SecretStr)
 
 
 def files_of(name: str) -> frozenset[str]:
-    """The settings of a provider that name a file: it is on a gateway's machine, so only its environment sets them."""
+    """The names of a provider's file settings. Paths are local to a gateway, so they cannot be stored."""
     return _of_type(provider_settings(name), Path)
 
 
 def check_settings(name: str, values: Mapping[str, Any]) -> None:
-    """Check that a provider has settings of these names that may be chosen here.
+    """Check that the named settings exist and may be stored.
 
     Raises:
-        InvalidError: One is not.
+        InvalidError: A setting is unknown or is a file path.
         NotThereError: There is no such provider.
     """
     fields, files = provider_settings(name).model_fields, files_of(name)
@@ -70,19 +69,19 @@ def check_settings(name: str, values: Mapping[str, Any]) -> None:
             )
         if setting not in fields:
             known = ", ".join(sorted(fields.keys() - files))
-            raise InvalidError(f"{name} has no setting {setting!r}: it has {known}")
+            raise InvalidError(f"{name} has no setting {setting!r}: use one of {known}")
 
 
 def check_choices(choices: ProviderChoices, lookup: CredentialsLookup, also: Iterable[str] = ()) -> None:
-    """Build what is chosen as a gateway with an empty environment would, and throw it away.
+    """Validate a configuration by building its providers, as a gateway with an empty environment would.
 
     Args:
-        choices: What is to be.
-        lookup: The database's credentials.
-        also: Providers that are built too, though they are not enabled.
+        choices: The proposed configuration.
+        lookup: The stored credentials.
+        also: Providers to validate even if they are disabled.
 
     Raises:
-        InvalidError: Some of it cannot be.
+        InvalidError: The configuration is invalid.
     """
     names = choices.order or ()
     tried = (*names, *(name for name in also if name not in names))

@@ -1,4 +1,4 @@
-"""What users of the administration may do."""
+"""Roles of admin users."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from enum import StrEnum
 
 
 class Role(StrEnum):
-    """One user's role; each may do what those behind it may."""
+    """A role; each includes those listed after it."""
 
     ADMINISTRATOR = "administrator"
-    """Everything, users and tokens of others included."""
+    """Full access, including other users and their tokens."""
     OPERATOR = "operator"
-    """Everything that concerns clients: their credentials, sessions, subscriptions, retained messages."""
+    """Manages clients: credentials, sessions, subscriptions and retained messages."""
     VIEWER = "viewer"
-    """Look, and change nothing."""
+    """Read-only access."""
 
     def includes(self, other: Role) -> bool:
-        """Whether whoever has this role may do all that the other allows."""
+        """Whether this role has all permissions of `other`."""
         return _ORDER.index(self) <= _ORDER.index(other)
 
 

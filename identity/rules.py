@@ -1,6 +1,6 @@
-"""What one client may publish and subscribe to: its rules, filled in with its client id and user name.
+"""Authorizes a client's publishes and subscriptions against its rules.
 
-Pure, and for the event loop: a check takes some microseconds, and what has been allowed is remembered.
+Safe on the event loop: there is no I/O, a check takes microseconds, and allowed topics are cached.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ from identity.filter_rules import (
     overlaps,
     split_rule,
 )
-from identity.patterns import KEPT, check_pattern, fill, matches, placeholders_of
+from identity.patterns import PATTERN_CACHE_SIZE, check_pattern, fill, matches, placeholders_of
 from identity.wildcards import allows
 
 MAX_PATTERNS = 100
-"""In one list."""
+"""Per action."""
 EVERYTHING = ".*"
-"""What stands for a list of which nothing is said."""
+"""The rule equivalent to an unrestricted list."""
 
-_REMEMBERED = 16  # topics of any client, of which a gateway may have ten thousands
-_REMEMBERED_AT_MOST = 1_024  # topics of one client, while there is room for more than the above
-_ROOM_FOR_MORE = 65_536  # topics of all clients together, beyond the above: some 20 MiB
-_REMEMBERED_LENGTH = 256  # characters
+_CACHED_TOPICS = 16  # topics guaranteed per client; a gateway may have tens of thousands of clients
+_MAX_CACHED_TOPICS = 1_024  # topics per client, while the shared budget lasts
+_SHARED_CACHE_BUDGET = 65_536  # additional topics across all clients: about 20 MiB
+_MAX_CACHED_LENGTH = 256  # characters
 _MQTT_WILDCARD = re.compile(r"(?:^|/)(?:#$|\+(?:/|$))")
 
 
@@ -71,18 +71,18 @@ def check_rules(rules: Rules) -> None:
     """Check rules before they are stored, or used for the first time.
 
     Raises:
-        InvalidError: A pattern cannot be, or there are too many.
+        InvalidError: A pattern is invalid, or there are too many.
     """
     for patterns in (rules.publish, rules.subscribe):
         if len(patterns or ()) > MAX_PATTERNS:
             raise InvalidError(
-                f"a list has {len(patterns or ())} patterns, {MAX_PATTERNS} are allowed: join some"
+                f"a list has {len(patterns or ())} patterns, {MAX_PATTERNS} are allowed: combine some"
             )
         for pattern in patterns or ():
             _check_rule(pattern)
 
 
-@lru_cache(maxsize=KEPT)  # the rows of an import mostly repeat their rules
+@lru_cache(maxsize=PATTERN_CACHE_SIZE)  # the rows of an import mostly repeat their rules
 def _check_rule(rule: str) -> None:
     marker, text = split_rule(rule)
     if marker:
@@ -122,39 +122,39 @@ def _all(rules: Rules) -> list[tuple[str, str]]:
 class Permissions:
     """One client's rules."""
 
-    _room: ClassVar[int] = _ROOM_FOR_MORE
+    _budget: ClassVar[int] = _SHARED_CACHE_BUDGET
 
     def __init__(self, rules: Rules, client_id: str, username: str | None) -> None:
-        """Of a client with this id, as the broker knows it, and the user name of its CONNECT; rules are checked."""
+        """`rules` must be validated; `client_id` and `username` replace their placeholders."""
         self._publish = _RuleList(rules.publish, matches, client_id, username)
         self._subscribe = _RuleList(rules.subscribe, allows, client_id, username)
         self.published: dict[str, str] = {}
-        """Topic → its pattern, of what `publish` has allowed and remembers; who is in a hurry looks here first."""
-        self._taken = 0  # of the room for more
+        """Cache of allowed topic → rule; hot paths check it before calling `publish`."""
+        self._taken = 0  # entries taken from the shared budget
 
     def __del__(self) -> None:
-        Permissions._room += self._taken
+        Permissions._budget += self._taken
 
     def publish(self, topic: str) -> str | None:
-        """The pattern, as it was written, that allows publishing to a topic; None: it is denied.
+        """The rule, as written, that allows publishing to a topic; None if denied.
 
-        `$delayed/<seconds>/<topic>` is publishing to that topic.
+        `$delayed/<seconds>/<topic>` is checked as `<topic>`.
         """
         if (known := self.published.get(topic)) is not None:
             return known
         allowed = self._allowing(topic)
-        if allowed is not None and len(topic) <= _REMEMBERED_LENGTH and self._has_room():
+        if allowed is not None and len(topic) <= _MAX_CACHED_LENGTH and self._reserve_cache_entry():
             self.published[topic] = allowed
         return allowed
 
-    def _has_room(self) -> bool:
-        """Whether one more topic may be remembered; who has many takes from what there is for all."""
+    def _reserve_cache_entry(self) -> bool:
+        """Reserve a cache entry, from the shared budget if the client's own are used up."""
         remembered = len(self.published)
-        if remembered < _REMEMBERED + self._taken:
+        if remembered < _CACHED_TOPICS + self._taken:
             return True
-        if remembered >= _REMEMBERED_AT_MOST or Permissions._room <= 0:
+        if remembered >= _MAX_CACHED_TOPICS or Permissions._budget <= 0:
             return False
-        Permissions._room -= 1
+        Permissions._budget -= 1
         self._taken += 1
         return True
 
@@ -168,10 +168,9 @@ class Permissions:
         return self._publish.allowing(plain)
 
     def subscribe(self, filter: str) -> str | None:
-        """The pattern, as it was written, that allows a filter and all that it brings; None: it is denied.
+        """The rule, as written, that allows every topic matching a filter; None if denied.
 
-        Of a shared or exclusive subscription the filter within counts. `identity.wildcards` says when a pattern allows
-        a filter with wildcards.
+        Shared and exclusive prefixes are removed first. See `identity.wildcards` for filters with wildcards.
         """
         try:
             plain = plain_filter(filter)
@@ -184,7 +183,7 @@ def plain_filter(filter: str) -> str:
     """A filter without `$share/<group>/`, `$queue/` and `$exclusive/`, in whatever order.
 
     Raises:
-        TopicError: It is no filter.
+        TopicError: The filter is invalid.
     """
     validate_filter(filter)
     while True:

@@ -1,4 +1,4 @@
-"""User names as SCRAM compares them: prepared by SASLprep (RFC 4013), so that one name has one form."""
+"""Normalizes SCRAM user names with SASLprep (RFC 4013)."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from identity.errors import InvalidError
 
 
 def prepared_name(username: str) -> str:
-    """The form of a user name in which SCRAM clients' names arrive.
+    """Normalize a user name as a SCRAM exchange does.
 
     Raises:
-        InvalidError: It is empty, or holds what no user name in SCRAM may.
+        InvalidError: It is empty or has prohibited characters.
     """
     escaped = username.replace("=", "=3D").replace(",", "=2C")
     try:
@@ -23,10 +23,9 @@ def prepared_name(username: str) -> str:
 
 
 def name_in(client_first: str) -> str:
-    """The user name in a client-first message, prepared; ScramException where the message is none.
+    """The normalized user name in a client-first message; raises ScramException if the message is malformed.
 
-    scramp asks for the keys while it reads the message, which is before anybody could have looked for them: here it is
-    given some that are of no use.
+    scramp requests the keys while parsing, before they can be looked up, so this passes dummy keys.
     """
     names: list[str] = []
 

@@ -1,6 +1,6 @@
-"""Checks of authentication settings: secrets from files, URLs, names and rules.
+"""Validates authentication settings: secret files, URLs, names and rules.
 
-The errors say what to write instead. None shows what was written, which may be a secret in the wrong place.
+Errors give the remedy, and never quote a secret or a URL, which may contain one.
 """
 
 from __future__ import annotations
@@ -18,40 +18,40 @@ from identity.rules import check_rules
 
 
 def known_names(names: tuple[str, ...], known: Collection[str]) -> tuple[str, ...]:
-    """The names, each of which must be known and stand there once; ValueError where it is otherwise."""
+    """Return `names`; raises ValueError for an unknown or duplicate one."""
     for name in names:
         if name not in known:
-            raise ValueError(f"there is no {name!r}: take some of {', '.join(known)}")
+            raise ValueError(f"unknown value {name!r}: choose from {', '.join(known)}")
         if names.count(name) > 1:
-            raise ValueError(f"{name!r} stands there twice")
+            raise ValueError(f"{name!r} is listed twice: remove one")
     return names
 
 
 def checked_rules(publish: tuple[str, ...] | None, subscribe: tuple[str, ...] | None) -> Rules:
-    """Rules of two lists of patterns; InvalidError, which is a ValueError, where a pattern cannot be."""
+    """Build and validate rules; raises InvalidError, a ValueError, for an invalid pattern."""
     rules = Rules(publish, subscribe)
     check_rules(rules)
     return rules
 
 
 def secret_of(name: str, value: SecretStr | None, file: Path | None) -> SecretStr | None:
-    """The secret that stands in the environment or in a file (without the line's end); None where there is none.
+    """A secret given inline or in a file, without the file's trailing newline; None if neither is set.
 
     Raises:
-        ValueError: There are both, or the file cannot be read or is empty.
+        ValueError: Both are set, or the file is unreadable or empty.
     """
     if file is None:
         return value
     if value is not None:
-        raise ValueError(f"{name} and {name}_file are both set: one of them is enough")
+        raise ValueError(f"{name} and {name}_file are both set: remove one")
     secret = text_of(f"{name}_file", file).rstrip("\r\n")
     if not secret:
-        raise ValueError(f"the file that {name}_file names is empty")
+        raise ValueError(f"{name}_file: the file is empty")
     return SecretStr(secret)
 
 
 def text_of(name: str, file: Path) -> str:
-    """The text of a file that a setting names; ValueError where it cannot be read."""
+    """Read the file of setting `name`; raises ValueError if it is unreadable."""
     try:
         return read_text(file)
     except TextFileError as error:
@@ -59,19 +59,19 @@ def text_of(name: str, file: Path) -> str:
 
 
 def check_url(url: str, allow_plaintext: bool) -> None:
-    """ValueError where a service cannot, or should not, be asked at a URL.
+    """Raise ValueError if a service URL is malformed or insecure.
 
-    Without TLS whoever is on the way can answer for the service, and reads what it is sent.
+    Without TLS, an on-path attacker can read requests and forge responses.
     """
     try:
         parts = urlsplit(url)
         has_port = parts.port is None or parts.port > 0
     except ValueError:
-        raise ValueError("this is no URL: write one such as https://host/path") from None
+        raise ValueError("invalid URL: use the form https://host/path") from None
     if parts.scheme not in ("http", "https") or not parts.hostname or not has_port:
-        raise ValueError("this is no URL: write one such as https://host/path")
+        raise ValueError("invalid URL: use the form https://host/path")
     if parts.username is not None or parts.password is not None:
-        raise ValueError("a URL with a user name or password would show it in logs: take it out")
+        raise ValueError("a URL with a user name or password would expose it in logs: remove it")
     if parts.scheme == "http" and not allow_plaintext and not _is_loopback(parts.hostname):
         raise ValueError("this URL is not protected by TLS: write https://, or set allow_plaintext")
 

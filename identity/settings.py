@@ -27,13 +27,13 @@ from identity.setting_values import known_names
 
 
 class CredentialsLookup(BasicLookup, X509Lookup, ScramLookup, Protocol):
-    """What providers ask of the database, as `identity.stored_credentials` answers it."""
+    """All providers' database queries; implemented by `identity.stored_credentials`."""
 
 
 _Settings = TypeVar("_Settings", bound=Section)
 
 PROVIDERS = ("basic", "x509", "jwt", "http", "scram")
-"""What can be enabled."""
+"""The available providers."""
 ENVIRONMENT, DATABASE, NONE = "environment", "database", "none"
 """Sources of the order. `ENVIRONMENT` includes the configuration file; with `NONE` every client is accepted."""
 
@@ -51,7 +51,7 @@ class BasicSettings(BasicSection):
     """Password authentication."""
 
     def provider(self, lookup: BasicLookup) -> BasicInThreads:
-        """The provider that is configured so."""
+        """Build the provider from these settings."""
         return BasicInThreads(BasicProvider(lookup, hide_unknown=self.hide_unknown), threads=self.threads)
 
 
@@ -59,7 +59,7 @@ class X509Settings(X509Section):
     """Authentication by client certificate."""
 
     def provider(self, lookup: X509Lookup) -> X509Provider:
-        """The provider that is configured so."""
+        """Build the provider from these settings."""
         return X509Provider(lookup, client_id_is_name=self.client_id_is_name)
 
 
@@ -77,18 +77,18 @@ class AuthenticationSettings:
     """Where their order comes from."""
 
     def chain(self, lookup: CredentialsLookup | None = None) -> Chain:
-        """The chain of providers that is configured; close it at the end.
+        """Build the provider chain; the caller must close it.
 
         Args:
-            lookup: The database's credentials; None where there is no database.
+            lookup: The stored credentials; None without a database.
 
         Raises:
-            InvalidError: A provider is enabled that needs a database, or a file cannot be used.
+            InvalidError: An enabled provider needs a database, or a file is unusable.
         """
         try:
             return Chain([self._provider(name, lookup) for name in self.providers])
         except OSError as error:
-            raise InvalidError(f"a file of certificates cannot be used: {error}") from None
+            raise InvalidError(f"cannot load the CA file: {error}") from None
 
     def _provider(self, name: str, lookup: CredentialsLookup | None) -> Provider:
         if name == "jwt" and self.jwt is not None:
@@ -117,14 +117,14 @@ SETTINGS: Mapping[str, type[ProviderSettings]] = {
 def load_settings(
     order: Sequence[str] | None = None, stored: Mapping[str, Mapping[str, Any]] | None = None
 ) -> AuthenticationSettings:
-    """The settings in the environment; what it does not set is taken from what is given.
+    """Load the settings from the environment, falling back to the stored ones.
 
     Args:
-        order: The enabled providers, where the environment names none; None: nobody says.
-        stored: Their settings, by provider and name.
+        order: The stored provider order, if any.
+        stored: The stored settings, by provider and name.
 
     Raises:
-        InvalidError: Some are wrong.
+        InvalidError: A setting is invalid.
     """
     names = _loaded(OrderSettings, {}).providers
     source = ENVIRONMENT if names else NONE if order is None else DATABASE
@@ -134,20 +134,20 @@ def load_settings(
 def settings_of(
     names: Sequence[str], stored: Mapping[str, Mapping[str, Any]], *, with_environment: bool = True
 ) -> AuthenticationSettings:
-    """The settings of these providers.
+    """Load the settings of the given providers.
 
     Args:
-        names: They, in their order.
-        stored: What the environment leaves open, by provider and name.
-        with_environment: Whether it is looked at.
+        names: The providers, in order.
+        stored: The stored settings, by provider and name.
+        with_environment: Whether the environment overrides them.
 
     Raises:
-        InvalidError: Some are wrong.
+        InvalidError: A setting is invalid.
     """
     try:
         known_names(tuple(names), PROVIDERS)
     except ValueError as error:
-        raise InvalidError(f"the providers cannot be these: {error}") from None
+        raise InvalidError(f"invalid provider list: {error}") from None
     known = {
         name: _loaded(SETTINGS[name], stored.get(name, {}), with_environment=with_environment)
         for name in names

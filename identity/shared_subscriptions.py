@@ -1,7 +1,6 @@
-"""Entities of shared subscriptions: what APPLICATIONs share, one Kafka topic for each filter.
+"""Definitions of shared-subscription topics for APPLICATION clients: one Kafka topic per filter.
 
-Here stands what there is to be; `sluicemq share` makes the Kafka topics, by which gateways serve them, and keeps the
-two in agreement.
+This is the desired state; `sluicemq share` creates the Kafka topics and reconciles them with it.
 """
 
 from __future__ import annotations
@@ -20,49 +19,50 @@ from identity.models import SharedSubscriptionRow
 
 @dataclass(frozen=True, slots=True)
 class SharedSubscription:
-    """One entity."""
+    """The definition of a shared-subscription topic."""
 
     filter: str
-    """Without `$share/<group>/`: all groups use the same."""
+    """Without `$share/<group>/`, since all groups use the same topic."""
     partitions: int
 
 
 class SharedSubscriptions:
-    """The entities of a database.
+    """The repository of shared-subscription topics.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database) -> None:
-        """Of this database."""
         self._database = database
 
     def list(self) -> list[SharedSubscription]:
-        """All, by filter."""
+        """All definitions, sorted by filter."""
         with self._database.reading() as session:
             rows = session.scalars(select(SharedSubscriptionRow).order_by(SharedSubscriptionRow.filter))
             return [SharedSubscription(row.filter, row.partitions) for row in rows]
 
-    def put(self, *entities: SharedSubscription) -> None:
-        """Store these, all or none; one that is there for the same filter takes the new number of partitions.
+    def put(self, *subscriptions: SharedSubscription) -> None:
+        """Store definitions atomically, updating the partition count of existing ones.
 
         Raises:
-            InvalidError: One cannot be.
+            InvalidError: A definition is invalid.
         """
-        for entity in entities:
-            _check(entity)
+        for subscription in subscriptions:
+            _check(subscription)
         with self._database.changing(Group.SHARED_SUBSCRIPTIONS) as (session, _):
-            for entity in entities:
-                key = key_of(entity.filter)
+            for subscription in subscriptions:
+                key = key_of(subscription.filter)
                 session.merge(
-                    SharedSubscriptionRow(filter_key=key, filter=entity.filter, partitions=entity.partitions)
+                    SharedSubscriptionRow(
+                        filter_key=key, filter=subscription.filter, partitions=subscription.partitions
+                    )
                 )
 
     def remove(self, filter: str) -> None:
-        """Remove the one of a filter.
+        """Remove a filter's definition.
 
         Raises:
-            NotThereError: There is none.
+            NotThereError: It does not exist.
         """
         with self._database.changing(Group.SHARED_SUBSCRIPTIONS) as (session, _):
             gone = delete(SharedSubscriptionRow).where(SharedSubscriptionRow.filter_key == key_of(filter))
@@ -70,13 +70,15 @@ class SharedSubscriptions:
                 raise NotThereError(f"there is no shared subscription for {filter!r}")
 
 
-def _check(entity: SharedSubscription) -> None:
+def _check(subscription: SharedSubscription) -> None:
     try:
-        validate_filter(entity.filter)
-        is_group = parse_share(entity.filter) is not None
+        validate_filter(subscription.filter)
+        is_group = parse_share(subscription.filter) is not None
     except TopicError as error:
         raise InvalidError(str(error)) from None
     if is_group:
-        raise InvalidError(f"{entity.filter!r} names a group: give the filter alone, all groups share it")
-    if entity.partitions < 1:
-        raise InvalidError(f"{entity.partitions} partitions cannot be: give it one at least")
+        raise InvalidError(
+            f"{subscription.filter!r} names a group: give the filter alone, all groups share it"
+        )
+    if subscription.partitions < 1:
+        raise InvalidError(f"invalid partition count {subscription.partitions}: use at least 1")

@@ -1,4 +1,4 @@
-"""MQTT credentials in the database: what providers look up, and what the administration lists and changes."""
+"""The repository of MQTT credentials, used by providers, the CLI and the API."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from identity.database import BATCH_ROWS, Database, Group
 from identity.errors import AlreadyThereError, InvalidError, NotThereError
 from identity.models import CredentialsRow, RevisionRow
 
-# Made once, and without the mapping: at each CONNECT, making them would take longer than the database does.
+# Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
 _BASIC = (
     select(RevisionRow.revision.label("of_all"), *CredentialsRow.__table__.columns)
     .select_from(RevisionRow)
@@ -35,23 +35,22 @@ _BASIC = (
 
 
 class StoredCredentials:
-    """The credentials of a database.
+    """The repository of credentials.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database) -> None:
-        """Of this database."""
         self._database = database
 
     def revision(self) -> int:
-        """Grows with each change of any credentials; one small query."""
+        """A counter that increases with every credentials change; one small query."""
         return self._database.revisions()[Group.CREDENTIALS]
 
     def basic(self, client_id: str, username: str | None) -> tuple[int, list[BasicCredentials]]:
         """The revision, and the basic credentials for a client, the most specific first.
 
-        That is: those for both its names, then for its client id, then for its user name.
+        The order is: client id and user name, client id only, user name only.
         """
         keys = [
             basic_key(client_id, username) if client_id and username else None,
@@ -60,21 +59,21 @@ class StoredCredentials:
         ]
         with self._database.asking() as connection:
             rows = connection.execute(_BASIC, {"both": keys[0], "client": keys[1], "user": keys[2]}).all()
-        # Without credentials it is one row, with the revision alone.
+        # With no match, the outer join returns one row that has only the revision.
         found = {row.lookup_key: read(row) for row in rows if row.lookup_key is not None}
         ordered = [found[key] for key in keys if key in found]
         return rows[0].of_all, [one for one in ordered if isinstance(one, BasicCredentials)]
 
     def x509(self) -> Sequence[X509Credentials]:
-        """All of this kind, exact names before patterns, each by name."""
-        chosen = select(CredentialsRow).where(CredentialsRow.kind == Kind.X509)
+        """All X.509 credentials: exact names first, then patterns, each sorted by name."""
+        query = select(CredentialsRow).where(CredentialsRow.kind == Kind.X509)
         with self._database.reading() as session:
-            rows = session.scalars(chosen.order_by(CredentialsRow.is_pattern, CredentialsRow.name)).all()
+            rows = session.scalars(query.order_by(CredentialsRow.is_pattern, CredentialsRow.name)).all()
             found = [read(row) for row in rows]
         return [one for one in found if isinstance(one, X509Credentials)]
 
     def scram(self, username: str) -> ScramCredentials | None:
-        """Those of a user name; None where there are none."""
+        """A user's SCRAM credentials, if any."""
         key = scram_key(username)
         with self._database.reading() as session:
             row = session.scalars(select(CredentialsRow).filter_by(lookup_key=key)).one_or_none()
@@ -82,55 +81,55 @@ class StoredCredentials:
         return found if isinstance(found, ScramCredentials) else None
 
     def by_ids(self, ids: Iterable[int]) -> dict[int, Credentials]:
-        """Those of these ids that there still are: for a gateway whose connected clients' rules may have changed."""
+        """Load credentials by id, omitting deleted ones. Gateways use this to refresh connected clients' rules."""
         wanted = list(ids)
         found: dict[int, Credentials] = {}
         with self._database.reading() as session:
             for start in range(0, len(wanted), BATCH_ROWS):
-                chosen = select(CredentialsRow).where(
+                query = select(CredentialsRow).where(
                     CredentialsRow.id.in_(wanted[start : start + BATCH_ROWS])
                 )
-                found |= {row.id: read(row) for row in session.scalars(chosen)}
+                found |= {row.id: read(row) for row in session.scalars(query)}
         return found
 
     def list(self) -> list[Credentials]:
-        """All, by name."""
+        """All credentials, sorted by name."""
         with self._database.reading() as session:
-            chosen = select(*CredentialsRow.__table__.columns).order_by(CredentialsRow.name)
-            return [read(row) for row in session.execute(chosen)]
+            query = select(*CredentialsRow.__table__.columns).order_by(CredentialsRow.name)
+            return [read(row) for row in session.execute(query)]
 
     def get(self, name: str) -> Credentials:
-        """Those of a name.
+        """Load credentials by name.
 
         Raises:
-            NotThereError: There are none.
+            NotThereError: They do not exist.
         """
         with self._database.reading() as session:
             row = session.scalars(_named(name)).one_or_none()
             if row is None:
-                raise _not_there(name)
+                raise _not_found(name)
             return read(row)
 
     def add(self, credentials: Credentials) -> Credentials:
-        """Store new ones; returned as they are stored.
+        """Store new credentials and return them with their id and revision.
 
         Raises:
-            InvalidError: They cannot be.
-            AlreadyThereError: Their name, or the client that they are for, has some.
+            InvalidError: They are invalid.
+            AlreadyThereError: Credentials with this name, or for this client, exist.
         """
         check_credentials(credentials)
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             return _insert(session, credentials, revision)
 
     def put(self, many: Iterable[Credentials], *, allow_no_password: bool = False) -> tuple[int, int]:
-        """Store many, all or none: those whose name is there replace what it has. Returns (added, replaced).
+        """Add or replace credentials by name, atomically; returns (added, replaced).
 
-        Basic credentials without a password keep the one of those that they replace. Where there is none to keep, they
-        let in whoever gives their names, which must be meant: `allow_no_password`.
+        Basic credentials without a password keep the stored one. If there is none, they would accept any password,
+        which requires `allow_no_password`.
 
         Raises:
-            InvalidError: Some cannot be.
-            AlreadyThereError: The client that some are for has others, under another name.
+            InvalidError: An entry is invalid.
+            AlreadyThereError: An entry's client has credentials under another name.
         """
         ready = list(many)
         for credentials in ready:
@@ -178,29 +177,29 @@ class StoredCredentials:
                 raise conflict from None
 
     def remove(self, name: str) -> None:
-        """Remove those of a name.
+        """Remove credentials by name.
 
         Raises:
-            NotThereError: There are none; no revision is raised.
+            NotThereError: They do not exist; the revision is unchanged.
         """
         with self._database.changing(Group.CREDENTIALS) as (session, _):
             gone = delete(CredentialsRow).where(CredentialsRow.name == name).returning(CredentialsRow.id)
             if not session.scalars(gone).all():
-                raise _not_there(name)
+                raise _not_found(name)
 
     def change_rules(self, changes: Mapping[str, Callable[[Rules], Rules]]) -> dict[str, Credentials]:
-        """Change the rules of some, by name, all or none; returned as they are stored now.
+        """Atomically change the rules of the named credentials, and return the updated credentials.
 
         Raises:
-            InvalidError: The new rules cannot be.
-            NotThereError: There are none of a name.
+            InvalidError: The new rules are invalid.
+            NotThereError: A name is unknown.
         """
         changed: dict[str, Credentials] = {}
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             for name, change in changes.items():
                 row = session.scalars(_named(name)).one_or_none()
                 if row is None:
-                    raise _not_there(name)
+                    raise _not_found(name)
                 stored = read(row)
                 changed[name] = replace(stored, rules=change(stored.rules), revision=revision)
                 check_credentials(changed[name])
@@ -242,11 +241,9 @@ def _flush(session: Session, name: str) -> None:
         session.flush()
     except exc.IntegrityError:
         raise AlreadyThereError(
-            f"{name!r} cannot be stored: there are credentials of that name, or for the same client, already"
+            f"{name!r} cannot be stored: credentials with that name or for the same client already exist"
         ) from None
 
 
-def _not_there(name: str) -> NotThereError:
-    return NotThereError(
-        f"there are no credentials {name!r}: `sluicemq credentials list` shows what there is"
-    )
+def _not_found(name: str) -> NotThereError:
+    return NotThereError(f"there are no credentials {name!r}: see `sluicemq credentials list`")

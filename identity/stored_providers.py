@@ -1,4 +1,4 @@
-"""What the database chooses about authentication providers; nothing is stored that a gateway could not build."""
+"""The repository of provider configuration. It rejects any configuration that a gateway could not load."""
 
 from __future__ import annotations
 
@@ -25,53 +25,51 @@ _ORDER = "order"
 
 
 class StoredProviders:
-    """The choices of a database.
+    """The stored provider configuration.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database) -> None:
-        """Of this database."""
         self._database = database
         self._lookup = StoredCredentials(database)
 
     def choices(self) -> ProviderChoices:
-        """All that is chosen."""
+        """The stored order and settings."""
         with self._database.reading() as session:
             return _read(session)
 
     def put_order(self, names: Sequence[str] | None) -> ProviderChoices:
-        """Choose the enabled providers and their order; None: choose nothing, so that the environment alone counts.
+        """Store the enabled providers in order; None leaves this to the environment.
 
         Raises:
-            InvalidError: One of them cannot work with the settings that are stored.
-            NotThereError: There is no such provider.
+            InvalidError: A provider is unknown or cannot work with its stored settings.
         """
         order = None if names is None else tuple(names)
         return self._change(lambda before: ProviderChoices(order, before.settings))
 
     def put_settings(self, name: str, values: Mapping[str, Any]) -> ProviderChoices:
-        """Choose the settings of a provider instead of those that are stored.
+        """Replace a provider's stored settings.
 
         Args:
             name: The provider.
-            values: By name, as JSON has them. A secret that is left out stays; one that is None goes.
+            values: JSON values by setting. An omitted secret is kept; None deletes it.
 
         Raises:
-            InvalidError: They cannot be.
+            InvalidError: The settings are invalid.
             NotThereError: There is no such provider.
         """
         check_settings(name, values)
 
         def changed(before: ProviderChoices) -> ProviderChoices:
             kept = {secret: before.of(name)[secret] for secret in secrets_of(name) & before.of(name).keys()}
-            chosen = {setting: value for setting, value in (kept | dict(values)).items() if value is not None}
-            return ProviderChoices(before.order, {**before.settings, name: chosen})
+            merged = {setting: value for setting, value in (kept | dict(values)).items() if value is not None}
+            return ProviderChoices(before.order, {**before.settings, name: merged})
 
         return self._change(changed, name)
 
     def remove_settings(self, name: str) -> ProviderChoices:
-        """Forget the settings of a provider.
+        """Delete a provider's stored settings.
 
         Raises:
             InvalidError: It is enabled, and cannot work without them.

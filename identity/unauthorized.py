@@ -1,6 +1,6 @@
-"""Clients that were turned away lately, for the administration: one line for each client id, the newest are kept.
+"""The list of recently rejected clients, with one row per client id.
 
-Whoever may not come in decides what stands here, and how often: names are cut, and the number of lines is bounded.
+Unauthenticated clients control its content and growth, so values are truncated and only the newest rows are kept.
 """
 
 from __future__ import annotations
@@ -19,40 +19,40 @@ from identity.models import UnauthorizedRow
 
 TTL_SECONDS = 3 * 86_400
 LIMIT = 10_000
-"""Lines that are kept."""
+"""Maximum number of rows."""
 LONGEST = 256
-"""Characters of a name or a reason that are kept."""
+"""Maximum characters of a name or reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unauthorized:
-    """A client that was turned away."""
+    """A rejected client."""
 
     client_id: str
     address: str
     username: str | None
     reason: str
     at_ms: int
-    """The last time, since 1970."""
+    """The last attempt, in epoch milliseconds."""
     attempts: int = 1
-    """How often, since it came onto the list."""
+    """Rejections since the client was added to the list."""
 
 
 class UnauthorizedClients:
-    """The list in a database.
+    """The repository of rejected clients.
 
-    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` where the database does not answer.
+    Blocking: call it in a thread. Every method raises `DatabaseUnavailableError` if the database is unavailable.
     """
 
     def __init__(self, database: Database, limit: int = LIMIT, ttl_seconds: float = TTL_SECONDS) -> None:
-        """Of this database; what is older, or more, is dropped when something is recorded, and never listed."""
+        """`record` deletes rows beyond `limit` or older than `ttl_seconds`; expired rows are never listed."""
         self._database = database
         self._limit = limit
         self._ttl_ms = int(ttl_seconds * 1000)
 
     def record(self, clients: Iterable[Unauthorized]) -> None:
-        """Record some, in one transaction: gather them for a second or so, as each one costs the disk."""
-        # In one order everywhere: two gateways that record the same clients must not wait for each other.
+        """Record rejections in one transaction. Batch them for about a second, since each call writes to disk."""
+        # A consistent order prevents deadlocks between gateways that record the same clients.
         ordered = sorted(((key_of(client.client_id), client) for client in clients), key=lambda pair: pair[0])
         with self._database.writing() as session:
             for key, client in ordered:
@@ -68,7 +68,7 @@ class UnauthorizedClients:
                 session.execute(delete(UnauthorizedRow).where(UnauthorizedRow.client_key.in_(oldest)))
 
     def list(self, limit: int = LIMIT) -> list[Unauthorized]:
-        """The newest, newest first."""
+        """The most recent entries, newest first."""
         newest = (
             select(UnauthorizedRow)
             .where(UnauthorizedRow.last_at >= self._oldest())
@@ -82,7 +82,7 @@ class UnauthorizedClients:
             ]
 
     def remove(self, client_id: str) -> bool:
-        """Take a client id off the list; whether it was on it."""
+        """Remove a client id; returns whether it was listed."""
         gone = delete(UnauthorizedRow).where(UnauthorizedRow.client_key == key_of(client_id))
         with self._database.writing() as session:
             return bool(session.scalars(gone.returning(UnauthorizedRow.client_key)).all())
@@ -99,12 +99,12 @@ class UnauthorizedClients:
 def _upsert(session: Session, key: str, client: Unauthorized) -> Any:
     insert = sqlite.insert if session.get_bind().dialect.name == "sqlite" else postgresql.insert
     now: dict[str, Any] = {
-        "address": _cut(client.address),
-        "username": None if client.username is None else _cut(client.username),
-        "reason": _cut(client.reason),
+        "address": _truncate(client.address),
+        "username": None if client.username is None else _truncate(client.username),
+        "reason": _truncate(client.reason),
         "last_at": client.at_ms,
     }
-    first = {"client_key": key, "client_id": _cut(client.client_id), "attempts": client.attempts}
+    first = {"client_key": key, "client_id": _truncate(client.client_id), "attempts": client.attempts}
     return (
         insert(UnauthorizedRow)
         .values(**first, **now)
@@ -115,7 +115,7 @@ def _upsert(session: Session, key: str, client: Unauthorized) -> Any:
     )
 
 
-def _cut(text: str) -> str:
-    # PostgreSQL has no U+0000, and no database has what is no text in UTF-8.
+def _truncate(text: str) -> str:
+    # PostgreSQL rejects U+0000, and no database accepts invalid UTF-8.
     plain = text.replace("\0", "�").encode(errors="replace").decode()
     return plain if len(plain) <= LONGEST else plain[: LONGEST - 1] + "…"

@@ -1,8 +1,7 @@
-"""Which passwords were right a moment ago, so that a client that comes back does not cost an Argon2 check each time.
+"""Caches successful password checks, so that reconnects skip Argon2.
 
-A password is never kept: what is kept is an HMAC of the stored hash and the password, by a key that this process made
-for itself and that never leaves it. Another hash, as after a change of the password, is another HMAC. Only right
-passwords are here, so being quick tells nobody anything that the answer does not.
+An entry is an HMAC of the stored hash and the password under a random per-process key, never the password itself. A
+password change yields a different HMAC. Only successes are cached, so timing reveals no more than the result does.
 """
 
 from __future__ import annotations
@@ -16,12 +15,12 @@ from threading import Lock
 
 
 class VerifiedPasswords:
-    """Right passwords, at most `limit`, each for `ttl_seconds` since it was checked. For any thread."""
+    """A thread-safe cache of at most `limit` entries, each valid for `ttl_seconds` after verification."""
 
     def __init__(
         self, limit: int = 10_000, ttl_seconds: float = 600, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """`clock` tells seconds."""
+        """`clock` returns seconds."""
         self._limit = limit
         self._ttl = ttl_seconds
         self._clock = clock
@@ -34,9 +33,9 @@ class VerifiedPasswords:
         return len(self._until)
 
     def knows(self, revision: int, password_hash: str, password: bytes) -> bool:
-        """Whether this password was right for this hash, and nothing has changed since.
+        """Whether this password was recently verified against this hash.
 
-        `revision` is that of the credentials as they were read; another than last time forgets everything.
+        `revision` is the credentials revision at which the hash was read; any change clears the cache.
         """
         key = self._key(password_hash, password)
         with self._lock:
@@ -52,16 +51,16 @@ class VerifiedPasswords:
             return True
 
     def add(self, revision: int, password_hash: str, password: bytes) -> None:
-        """Remember a password that was right."""
+        """Cache a verified password."""
         key = self._key(password_hash, password)
         with self._lock:
             if revision != self._revision:
-                return  # a change came meanwhile
+                return  # the credentials changed during the check
             self._until[key] = self._clock() + self._ttl
             self._until.move_to_end(key)
             while len(self._until) > self._limit:
                 self._until.popitem(last=False)
 
     def _key(self, password_hash: str, password: bytes) -> bytes:
-        # A hash in its usual form holds no U+0000: nothing of the one can be taken for the other's.
+        # Encoded hashes contain no NUL, so the separator is unambiguous.
         return hmac.digest(self._secret, password_hash.encode() + b"\0" + password, "sha256")

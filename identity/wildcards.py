@@ -1,18 +1,18 @@
-r"""Whether a pattern allows all that a filter with wildcards would bring, although only texts can be matched.
+r"""Decides whether a pattern allows every topic that a wildcard filter matches.
 
-The filter's own text would not do: the pattern `sensors/[^/]+` matches the text `sensors/#`, which brings whole trees.
-So each wildcard becomes a mark, and the pattern is rewritten so that a mark can stand only where any level may, or any
-levels: for `+` these are `.*`, `.+`, `[^/]*` and `[^/]+`, for `#` only the first two. A pattern may also name a
-wildcard (`\+`, `#`): then the filter is allowed as it is written. All else that could match a mark no longer does.
+Matching the filter's text is unsafe: `sensors/[^/]+` matches the text `sensors/#`, which covers a whole subtree. So
+each wildcard is replaced by a marker character, and the pattern is rewritten so that only equally broad tokens match
+it: `.*`, `.+`, `[^/]*` and `[^/]+` for `+`, and only the first two for `#`. A literal wildcard in the pattern (`\+`,
+`#`) allows that wildcard explicitly. No other token matches a marker.
 """
 
 from __future__ import annotations
 
 from functools import lru_cache
 
-from identity.patterns import KEPT, Kind, matches, parts
+from identity.patterns import PATTERN_CACHE_SIZE, Kind, matches, parts
 
-# Noncharacters: valid in UTF-8, and no name of anything. A filter that holds one is refused.
+# Unicode noncharacters: valid UTF-8, but never assigned. A wildcard filter that contains one is denied.
 _LEVEL, _TAIL = "\U0010fffe", "\U0010ffff"
 _NEITHER = f"[^{_LEVEL}{_TAIL}]"
 _NOTHING = r"[^\x00-\x{10FFFF}]"
@@ -22,16 +22,15 @@ _COMPLEMENTS = {
     r"\D": rf"[^\d{_LEVEL}{_TAIL}]",
     r"\W": rf"[^\w{_LEVEL}{_TAIL}]",
 }
-# The first two look at a neighbour, which is another one when the wildcard stands for something; \C takes one byte, so
-# that several of it take a mark.
+# \b and \B depend on the adjacent character, which a wildcard leaves open; \C matches one byte, so a sequence of
+# them could match a marker.
 _NEVER = (r"\b", r"\B", r"\C")
 
 
 def allows(filled: str, filter: str) -> bool:
-    """Tell whether a pattern, filled in for a client, allows a filter (without `$share/<group>/` and the like).
+    """Whether a substituted pattern allows a filter, given without `$share/<group>/` or similar prefixes.
 
-    Not asked for, because hardly a pattern is written with them in mind: the parent `a` that `a/#` also brings, and the
-    empty level that `+` also stands for.
+    The pattern need not cover the parent `a` of `a/#` or the empty level that `+` matches, since few patterns do.
     """
     if "+" not in filter and "#" not in filter:
         return matches(filled, filter)
@@ -40,16 +39,16 @@ def allows(filled: str, filter: str) -> bool:
     return matches(_rewritten(filled), filter.replace("+", _LEVEL).replace("#", _TAIL))
 
 
-@lru_cache(maxsize=KEPT)
+@lru_cache(maxsize=PATTERN_CACHE_SIZE)
 def _rewritten(filled: str) -> str:
     return "".join(_piece(kind, text) for kind, text in parts(filled))
 
 
 def _piece(kind: Kind, text: str) -> str:
     if kind is Kind.ANY:
-        return text  # takes both marks, as it takes whatever they stand for
+        return text  # matches both markers, as it matches any levels
     if kind is Kind.LEVEL:
-        return text.replace("/", f"/{_TAIL}")  # takes any level, and nothing beyond it
+        return text.replace("/", f"/{_TAIL}")  # matches a single level only
     if kind is Kind.QUOTED:
         return text.replace("+", _LEVEL).replace("#", _TAIL)
     if text in _NAMED:
@@ -64,9 +63,9 @@ def _piece(kind: Kind, text: str) -> str:
 
 
 def _without_marks(text: str) -> str:
-    """A class that takes the marks among other things, without them; one that takes nothing where that is hard."""
+    """Exclude the markers from a character class; if that is not straightforward, match nothing."""
     if text.startswith("[^"):
         rest = text[2:]
-        # What stands first in a class may have lost its meaning by that.
+        # A leading ] or - is literal, and needs escaping once it is no longer first.
         return f"[^{_LEVEL}{_TAIL}{chr(92) if rest[0] in ']-' else ''}{rest}"
     return _COMPLEMENTS.get(text, _NOTHING)

@@ -1,1 +1,1 @@
-"""The tables' history (Alembic). `identity.database` brings a database up to date when it is opened."""
+"""Alembic migrations, applied when the identity database is opened."""

@@ -1,4 +1,4 @@
-"""What Alembic runs: the migrations, on the connection and in the transaction that the caller gives."""
+"""The Alembic environment: runs migrations in the caller's connection and transaction."""
 
 from alembic import context
 
@@ -7,7 +7,7 @@ from identity.models import Model
 context.configure(
     connection=context.config.attributes["connection"],
     target_metadata=Model.metadata,
-    # Of its own: a store of persistent sessions, which has a history too, may be in the same database.
+    # A separate version table, since a session store may share the database.
     version_table="identity_version",
 )
 context.run_migrations()

@@ -1,5 +1,5 @@
-"""Ways of telling who a client is: certificates, tokens, an HTTP service, SCRAM. docs/authentication.md is for users.
+"""Authentication providers: basic, X.509, JWT, HTTP and SCRAM. User guide: docs/authentication.md.
 
-Each judges what a client shows (`identity.attempt`) and says success, skipped or failure; `identity.chain` puts them in
-an order, `identity.settings` makes them. Never shows or logs what a client keeps secret.
+Each maps a connection attempt to success, skipped or failure. `identity.settings` builds them and `identity.chain`
+runs them. They never expose or log a client's secrets.
 """

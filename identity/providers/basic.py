@@ -1,8 +1,7 @@
-"""The basic provider (`identity.basic`) in the chain: its checks block, so they are done in threads of their own.
+"""Runs the blocking basic provider (`identity.basic`) in a dedicated thread pool.
 
-As many threads as there are, so many passwords are checked at a time; the others wait, and one whose client has gone
-away is not checked any more. When too many wait, clients are told to come back later: who floods a gateway with wrong
-passwords costs it no more than that.
+The pool size limits concurrent password checks, and a queued check is cancelled if its client disconnects. A full
+queue causes temporary failures, which bounds the cost of a flood of wrong passwords.
 """
 
 from __future__ import annotations
@@ -15,25 +14,25 @@ from identity.attempt import ConnectAttempt
 from identity.basic import BasicProvider
 from identity.errors import DatabaseUnavailableError
 
-_MAX_WAITING = 1000  # at 25 ms each and four threads six seconds: about as long as a client waits
+_MAX_WAITING = 1000  # six seconds at 25 ms each on four threads: about a client's timeout
 
 
 class BasicInThreads:
-    """Asks a basic provider without blocking the event loop."""
+    """An asynchronous adapter for `BasicProvider`."""
 
     name = "basic"
 
     def __init__(self, provider: BasicProvider, *, threads: int, max_waiting: int = _MAX_WAITING) -> None:
-        """`threads`: passwords checked at a time. `max_waiting`: clients that wait at most, those checked included."""
+        """`threads` limits running checks; `max_waiting` limits running and queued checks together."""
         self._provider = provider
         self._threads = ThreadPoolExecutor(threads, thread_name_prefix="basic")
         self._max_waiting = max_waiting
         self._waiting = 0
 
     async def authenticate(self, attempt: ConnectAttempt) -> Answer:
-        """What the database has on the client id, user name and password."""
+        """Check the client id, user name and password against the database."""
         if self._waiting >= self._max_waiting:
-            return Failure(f"{self._waiting} other passwords wait for their check", is_temporary=True)
+            return Failure(f"too many pending password checks ({self._waiting})", is_temporary=True)
         self._waiting += 1
         try:
             return await asyncio.get_running_loop().run_in_executor(
@@ -49,5 +48,5 @@ class BasicInThreads:
             self._waiting -= 1
 
     async def close(self) -> None:
-        """End the threads; what waits is not checked any more."""
+        """Shut down the pool and cancel queued checks."""
         self._threads.shutdown(wait=False, cancel_futures=True)

@@ -1,7 +1,6 @@
-"""HTTP as the providers need it: verified TLS, no redirects, no proxies, and answers of bounded size.
+"""The providers' HTTP client: verified TLS, no redirects, no proxies, and bounded responses.
 
-Nothing here reads the environment: no proxy, no .netrc and no certificate file that a shell left behind changes whom a
-gateway trusts. Never logs what it sends.
+httpx ignores the environment, so a stray proxy variable or .netrc has no effect. Never logs request headers or bodies.
 """
 
 from __future__ import annotations
@@ -16,17 +15,15 @@ import httpx
 
 
 class HttpServiceError(Exception):
-    """The service could not be asked, or what it said cannot be used; the message has no secret in it."""
+    """The request failed or its response is unusable. The message contains no secret."""
 
 
 @dataclass(frozen=True, slots=True)
-class HttpAnswer:
-    """What a service said."""
+class HttpResponse:
+    """An HTTP response."""
 
     status: int
-    """The status code."""
     body: bytes
-    """All of the body."""
 
 
 class BoundedHttp:
@@ -41,17 +38,17 @@ class BoundedHttp:
         ca_file: Path | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> None:
-        """A pool without connections.
+        """Create the pool without connecting.
 
         Args:
-            timeout: Seconds for the whole of a request, so that an answer that drips in ends, too.
-            max_body: Bytes of an answer's body above which it is refused.
-            max_connections: Connections at a time.
-            ca_file: PEM file of the authorities that the service's certificate may be from, instead of the system's.
+            timeout: Seconds for the entire request, so that a trickling response also times out.
+            max_body: Maximum response body size in bytes.
+            max_connections: Maximum concurrent connections.
+            ca_file: A PEM file of CAs to trust instead of the system's.
             headers: Sent with each request.
 
         Raises:
-            OSError: The file cannot be read, or has no certificates in it.
+            OSError: `ca_file` is unreadable or contains no certificates.
         """
         self._max_body = max_body
         self._timeout = timeout
@@ -59,43 +56,43 @@ class BoundedHttp:
             verify=ssl.create_default_context(cafile=None if ca_file is None else str(ca_file)),
             timeout=timeout,
             limits=httpx.Limits(max_connections=max_connections, max_keepalive_connections=max_connections),
-            # Compression would let a small body grow past the bound after it was read.
+            # A compressed body could expand beyond the size limit.
             headers={"Accept": "application/json", "Accept-Encoding": "identity", **(headers or {})},
-            follow_redirects=False,  # a redirect would carry a client's password to where nobody configured it
+            follow_redirects=False,  # a redirect could send a client's password to another host
             trust_env=False,
         )
 
-    async def get(self, url: str) -> HttpAnswer:
-        """The answer to GET; HttpServiceError when there is none."""
-        return await self._ask(self._client.build_request("GET", url))
+    async def get(self, url: str) -> HttpResponse:
+        """Send a GET request; raises HttpServiceError on failure."""
+        return await self._request(self._client.build_request("GET", url))
 
-    async def post_json(self, url: str, body: bytes) -> HttpAnswer:
-        """The answer to POST of a JSON text; HttpServiceError when there is none."""
+    async def post_json(self, url: str, body: bytes) -> HttpResponse:
+        """POST a JSON body; raises HttpServiceError on failure."""
         headers = {"Content-Type": "application/json"}
-        return await self._ask(self._client.build_request("POST", url, content=body, headers=headers))
+        return await self._request(self._client.build_request("POST", url, content=body, headers=headers))
 
-    async def _ask(self, request: httpx.Request) -> HttpAnswer:
+    async def _request(self, request: httpx.Request) -> HttpResponse:
         try:
             async with asyncio.timeout(self._timeout):
                 response = await self._client.send(request, stream=True)
                 try:
-                    return HttpAnswer(response.status_code, await self._read(response))
+                    return HttpResponse(response.status_code, await self._read(response))
                 finally:
                     await response.aclose()
         except (TimeoutError, httpx.TimeoutException):
-            raise HttpServiceError("it did not answer in time") from None
+            raise HttpServiceError("the request timed out") from None
         except httpx.HTTPError as error:
-            # Its text is the transport's, which knows addresses but neither headers nor bodies.
+            # Transport errors may include addresses, but no headers or bodies.
             raise HttpServiceError(f"{type(error).__name__}: {error}") from None
 
     async def _read(self, response: httpx.Response) -> bytes:
         if response.headers.get("Content-Encoding", "identity") != "identity":
-            raise HttpServiceError("its answer is compressed, which was not asked for")
+            raise HttpServiceError("the response is compressed, which is not supported")
         body = bytearray()
         async for chunk in response.aiter_raw():
             body += chunk
             if len(body) > self._max_body:
-                raise HttpServiceError(f"its answer has more than {self._max_body} bytes")
+                raise HttpServiceError(f"the response has more than {self._max_body} bytes")
         return bytes(body)
 
     async def close(self) -> None:

@@ -1,8 +1,7 @@
-"""The common names along a client's certificate chain.
+"""Extracts the common names from a client's certificate chain.
 
-TLS has verified the chain; that is not done again here. Only that each certificate is signed by the next one is
-checked, so that a chain which is not the verified one by mistake (a client may send any certificates beside its own)
-gives names to nobody.
+TLS has already verified the chain. As a safeguard against being passed the unverified one, to which a client can add
+any certificate, this checks that each certificate is signed by the next.
 """
 
 from __future__ import annotations
@@ -14,33 +13,33 @@ from itertools import pairwise
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.x509 import Certificate, Name, NameOID, load_der_x509_certificate
 
-_MAX_CHAIN = 10  # OpenSSL verifies no more than a hundred; nobody has more than three or four
+_MAX_CHAIN = 10  # OpenSSL allows 100; real chains have three or four
 
 
 class CertificateError(ValueError):
-    """No names can be taken from these certificates."""
+    """The chain is malformed or its names are ambiguous."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChainNames:
-    """Whom a chain names."""
+    """The common names of a chain."""
 
     own: str | None
-    """The common name of the client's own certificate; None where it has none."""
+    """The leaf certificate's common name, if any."""
     all: tuple[str, ...]
-    """The common names along the chain, the client's first; certificates without one give none."""
+    """All common names, leaf first; certificates without one are skipped."""
 
 
 def names_along(chain: Sequence[bytes], *, with_issuer: bool = False) -> ChainNames:
-    """The common names of a chain in DER.
+    """The common names of a DER chain.
 
     Args:
-        chain: The client's certificate, then each one's issuer; at least one.
-        with_issuer: Whether the issuer that the last certificate names counts as one more. Right only where TLS has
-            verified that issuer, but does not tell its certificate (Python before 3.13).
+        chain: The leaf certificate, followed by its issuers.
+        with_issuer: Also include the last certificate's issuer name. Safe only if TLS verified that issuer without
+            exposing its certificate (Python before 3.13).
 
     Raises:
-        CertificateError: The chain is none, or a certificate has several common names: which would count?
+        CertificateError: The chain is invalid, or a certificate has several common names.
     """
     certificates = _load(chain)
     for certificate, issuer in pairwise(certificates):
@@ -57,7 +56,7 @@ def names_along(chain: Sequence[bytes], *, with_issuer: bool = False) -> ChainNa
 
 def _load(chain: Sequence[bytes]) -> list[Certificate]:
     if not 1 <= len(chain) <= _MAX_CHAIN:
-        raise CertificateError(f"a chain has 1 to {_MAX_CHAIN} certificates")
+        raise CertificateError(f"a chain must have 1 to {_MAX_CHAIN} certificates")
     try:
         return [load_der_x509_certificate(each) for each in chain]
     except (ValueError, UnsupportedAlgorithm):
@@ -75,5 +74,5 @@ def _common_name(name: Name) -> str | None:
         return None
     value = attributes[0].value
     if not isinstance(value, str):
-        raise CertificateError("a common name is no text")
+        raise CertificateError("a common name is not a string")
     return value

@@ -1,7 +1,7 @@
-"""Clients that a service judges: what a CONNECT shows goes to it as JSON, and its answer counts.
+"""Authenticates clients by posting their CONNECT details as JSON to an HTTP service.
 
-The service is asked over verified TLS, by a bounded number of requests at a time, and each has its time, waiting
-included: a service that hangs turns clients away (or leaves them to the next provider), and holds up nothing else.
+TLS is verified, concurrency is bounded, and the timeout includes queueing. If the service hangs, clients are rejected
+or passed to the next provider; nothing else is blocked.
 """
 
 from __future__ import annotations
@@ -22,64 +22,59 @@ from identity.providers.placeholders import check_template, fill, placeholders_i
 from identity.providers.statements import stated_client_type, stated_end, stated_rules
 
 PLACEHOLDERS = ("clientid", "username", "password", "address", "cert_common_name")
-"""What may stand in the body's texts as `${…}`."""
-"""What the service is sent unless the configuration says otherwise."""
+"""The `${…}` names allowed in the body's strings."""
 _CERTIFICATE = "cert_common_name"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceCall:
-    """How the service is asked."""
+    """Settings for calling the service."""
 
     url: str
-    """Where it is."""
     body: Mapping[str, Any] = field(default_factory=lambda: DEFAULT_BODY)
-    """The JSON object that it is sent; in texts `${…}` stands for what the client shows. A text whose placeholder has
-    no value, as where there is no user name, is sent as null."""
+    """The JSON body template. A string whose placeholder has no value, such as a missing user name, becomes null."""
     timeout: float = 5.0
-    """Seconds for the whole of it."""
+    """Seconds per request, including queueing."""
     concurrency: int = 50
-    """Requests at a time; more wait, within their time."""
+    """Maximum concurrent requests."""
     error_is_skip: bool = False
-    """Whether the next provider is asked when the service does not answer as it should; else it is a failure."""
+    """On a service error, try the next provider instead of rejecting the client."""
     rules: Rules = NO_RULES
-    """What clients may do for whom the service names no rules: by default everything."""
+    """Used if the response has no rules; unrestricted by default."""
 
 
 class HttpProvider:
-    """Asks a service who a client is."""
+    """Delegates authentication to an HTTP service."""
 
     name = "http"
 
     def __init__(self, http: BoundedHttp, call: ServiceCall) -> None:
-        """Asks by `call`, over `http`, which `close` closes."""
+        """Takes ownership of `http`."""
         self._http = http
         self._call = call
         self._slots = asyncio.Semaphore(call.concurrency)
         self._used = _placeholders_of(call.body)
 
     async def authenticate(self, attempt: ConnectAttempt) -> Answer:
-        """What the service says of the client."""
+        """Call the service and return its decision."""
         try:
             values = self._values(attempt)
         except (CertificateError, UnicodeDecodeError):
-            return Skipped(
-                "the password or the certificate is no text, which is all that the service can be sent"
-            )
+            return Skipped("the password or certificate name cannot be sent to the service as text")
         body = json.dumps(_filled(self._call.body, values)).encode()
         try:
             async with asyncio.timeout(self._call.timeout), self._slots:
                 answer = await self._http.post_json(self._call.url, body)
             if answer.status != 200:
-                raise HttpServiceError(f"it answered with the status {answer.status}")
-            return self._judge(answer.body)
+                raise HttpServiceError(f"unexpected HTTP status {answer.status}")
+            return self._parse_response(answer.body)
         except TimeoutError:
-            return self._no_answer("it did not answer in time")
+            return self._service_error("the request timed out")
         except HttpServiceError as error:
-            return self._no_answer(str(error))
+            return self._service_error(str(error))
 
-    def _no_answer(self, why: str) -> Answer:
-        reason = f"the service could not be asked: {why}"
+    def _service_error(self, why: str) -> Answer:
+        reason = f"the authentication service failed: {why}"
         return Skipped(reason) if self._call.error_is_skip else Failure(reason, is_temporary=True)
 
     def _values(self, attempt: ConnectAttempt) -> Mapping[str, str | None]:
@@ -87,7 +82,7 @@ class HttpProvider:
         return {
             "clientid": attempt.client_id,
             "username": attempt.username,
-            # Only what is sent must be text.
+            # A binary password is an error only if the template uses it.
             "password": password.decode() if password is not None and "password" in self._used else None,
             "address": attempt.address,
             _CERTIFICATE: (
@@ -97,32 +92,32 @@ class HttpProvider:
             ),
         }
 
-    def _judge(self, body: bytes) -> Answer:
-        said = _object_in(body)
-        match said.get("result"):
+    def _parse_response(self, body: bytes) -> Answer:
+        document = _object_in(body)
+        match document.get("result"):
             case "allow":
-                return self._success(said)
+                return self._success(document)
             case "deny":
-                return Failure("the service denies it")
+                return Failure("denied by the service")
             case "ignore":
-                return Skipped("the service ignores it")
+                return Skipped("ignored by the service")
             case _:
-                raise HttpServiceError("its result is none of allow, deny and ignore")
+                raise HttpServiceError("invalid response: 'result' is not allow, deny or ignore")
 
-    def _success(self, said: Mapping[str, Any]) -> Success:
-        rules = said.get("rules", {})
+    def _success(self, document: Mapping[str, Any]) -> Success:
+        rules = document.get("rules", {})
         if not isinstance(rules, dict):
-            raise HttpServiceError("its rules are no object")
+            raise HttpServiceError("invalid response: 'rules' is not an object")
         try:
             return Success(
-                stated_client_type(said, "client_type"),
+                stated_client_type(document, "client_type"),
                 stated_rules(rules, "publish", "subscribe", self._call.rules),
                 "http",
-                username=None if "username" in self._used else "",  # else nobody has checked it
-                expires_at=stated_end(said, "expires_at"),
+                username=None if "username" in self._used else "",  # unverified unless it was sent
+                expires_at=stated_end(document, "expires_at"),
             )
         except InvalidError as error:
-            raise HttpServiceError(f"of its answer, {error}") from None
+            raise HttpServiceError(f"invalid response: {error}") from None
 
     async def close(self) -> None:
         """Close the connections to the service."""
@@ -130,7 +125,7 @@ class HttpProvider:
 
 
 def check_body(body: Any) -> None:
-    """ValueError where a body is no JSON object, or has placeholders that there are not."""
+    """Raise ValueError unless the body is a JSON object with only known placeholders."""
     if not isinstance(body, dict):
         raise ValueError("the body must be a JSON object")
     for text in _texts(body):
@@ -158,9 +153,9 @@ def _filled(body: Any, values: Mapping[str, str | None]) -> Any:
 
 def _object_in(body: bytes) -> Mapping[str, Any]:
     try:
-        said = json.loads(body)
+        document = json.loads(body)
     except (ValueError, RecursionError):
-        raise HttpServiceError("its answer is no JSON") from None
-    if not isinstance(said, dict):
-        raise HttpServiceError("its answer is no JSON object")
-    return said
+        raise HttpServiceError("the response is not JSON") from None
+    if not isinstance(document, dict):
+        raise HttpServiceError("the response is not a JSON object")
+    return document

@@ -40,11 +40,11 @@ class HttpSettings(HttpSection):
         if not isinstance(headers, dict) or not all(
             isinstance(text, str) and text.isprintable() for pair in headers.items() for text in pair
         ):
-            raise ValueError("the headers must be a JSON object of texts in one line each")
+            raise ValueError("the headers must be a JSON object of single-line strings")
         return headers
 
     def provider(self) -> HttpProvider:
-        """The provider that is configured so."""
+        """Build the provider from these settings."""
         http = BoundedHttp(
             timeout=self.timeout,
             max_body=self.max_answer,

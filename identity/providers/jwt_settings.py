@@ -9,7 +9,7 @@ from pydantic import model_validator
 from configuration.sections.authentication import JwtSection
 from identity.answers import Rules
 from identity.providers.bounded_http import BoundedHttp
-from identity.providers.json_web_tokens import JwtProvider, TokenDemands
+from identity.providers.json_web_tokens import JwtProvider, TokenRequirements
 from identity.providers.placeholders import check_template, placeholders_in
 from identity.providers.remote_keys import RemoteKeys
 from identity.providers.signing_keys import (
@@ -27,7 +27,7 @@ from identity.setting_values import (
     text_of,
 )
 
-_MAX_KEY_SET = 1 << 20  # bytes; a key set has some thousand
+_MAX_KEY_SET = 1 << 20  # bytes; a typical key set has a few thousand
 
 
 class JwtSettings(JwtSection):
@@ -35,19 +35,21 @@ class JwtSettings(JwtSection):
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:
-        there = {
+        key_sources = {
             "secret": self.secret is not None or self.secret_file is not None,
             "public_key": self.public_key is not None,
             "public_key_file": self.public_key_file is not None,
             "jwks_url": self.jwks_url is not None,
         }
-        if list(there.values()).count(True) != 1:
-            raise ValueError("one of secret, public_key (or a file with either) and jwks_url must be set")
+        if list(key_sources.values()).count(True) != 1:
+            raise ValueError(
+                "exactly one of secret, public_key (or a file with either) and jwks_url must be set"
+            )
         for template in self.claims.values():
             check_template(template, ("clientid", "username"))
             if len(placeholders_in(template)) > 1:
                 # With two, "a-b" and "c" would make the same text as "a" and "b-c".
-                raise ValueError("a claim can hold one placeholder: write two claims for two")
+                raise ValueError("a claim may contain only one placeholder: use a separate claim for each")
         checked_rules(self.publish, self.subscribe)
         if self.jwks_url is None:
             self._fixed_key()
@@ -84,8 +86,8 @@ class JwtSettings(JwtSection):
         )
 
     def provider(self) -> JwtProvider:
-        """The provider that is configured so."""
-        demands = TokenDemands(
+        """Build the provider from these settings."""
+        requirements = TokenRequirements(
             issuer=self.issuer,
             audience=self.audience,
             leeway=self.leeway,
@@ -96,4 +98,4 @@ class JwtSettings(JwtSection):
             subscribe_claim=self.subscribe_claim,
             rules=Rules(self.publish, self.subscribe),
         )
-        return JwtProvider(self._keys(), demands)
+        return JwtProvider(self._keys(), requirements)

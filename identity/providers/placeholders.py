@@ -1,6 +1,6 @@
-"""Templates with `${…}`, filled in once: what a client's name brings in is never looked at again.
+"""Single-pass substitution of `${…}` placeholders.
 
-`${username}` in a client id stays those eleven characters; what is filled in cannot open another placeholder.
+Substituted values are not scanned again, so `${username}` inside a client id stays literal.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ def placeholders_in(template: str) -> list[str]:
 
 
 def check_template(template: str, known: Collection[str]) -> None:
-    """ValueError where a template has a placeholder that is not known."""
+    """Raise ValueError if a template has an unknown placeholder."""
     for name in placeholders_in(template):
         if name not in known:
-            there_are = ", ".join(f"${{{each}}}" for each in known)
-            raise ValueError(f"there is no ${{{name}}}: a template can have {there_are}")
+            choices = ", ".join(f"${{{each}}}" for each in known)
+            raise ValueError(f"unknown placeholder ${{{name}}}: use one of {choices}")
 
 
 def fill(template: str, values: Mapping[str, str | None]) -> str | None:
-    """The template with its placeholders replaced; None where the client has no such value."""
+    """Substitute the placeholders; None if any of their values is missing."""
     if any(values[name] is None for name in placeholders_in(template)):
         return None
     return _PLACEHOLDER.sub(lambda match: values[match[1]] or "", template)

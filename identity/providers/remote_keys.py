@@ -1,8 +1,7 @@
-"""A JSON Web Key Set at a URL: fetched when it is needed, kept, and asked for anew when a token names an unknown key.
+"""A remote JSON Web Key Set: fetched on demand, cached, and refetched when a token has an unknown key id.
 
-Strangers choose the key ids in their tokens, so they must not choose how often the URL is asked: after any attempt,
-good or bad, there is none for the minimum interval. Tokens with known keys never wait for the URL, unless what is known
-has become too old to trust.
+Unauthenticated clients control key ids, so fetches, successful or not, are at least a minimum interval apart. Tokens
+with known keys wait for a fetch only if the cache is too stale to trust.
 """
 
 from __future__ import annotations
@@ -20,17 +19,17 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from jwt.algorithms import AllowedPublicKeys
 
 from identity.providers.bounded_http import BoundedHttp, HttpServiceError
-from identity.providers.signing_keys import LEAST_RSA_BITS
+from identity.providers.signing_keys import MIN_RSA_BITS
 
 _log = logging.getLogger(__name__)
 
 
 class KeysUnavailableError(Exception):
-    """There are no keys that may be used, and none could be fetched."""
+    """No usable keys are cached, and none could be fetched."""
 
 
 _FAMILIES = {"RS": "RSA", "PS": "RSA", "ES": "EC", "Ed": "OKP"}
-"""By the first letters of an algorithm's name: what JSON Web Keys call the kind of key that it takes."""
+"""Algorithm name prefix → JWK key type (`kty`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +37,11 @@ class PublicKey:
     """One key of a set."""
 
     kid: str | None
-    """Its id."""
     family: str
     """RSA, EC or OKP."""
     algorithm: str | None
-    """The only algorithm that it is for, where the set says so."""
+    """The algorithm that the JWK restricts the key to, if any."""
     key: AllowedPublicKeys
-    """The key."""
 
     def fits(self, algorithm: str) -> bool:
         """Whether it may check signatures of this algorithm."""
@@ -67,17 +64,16 @@ class RemoteKeys:
         minimum_interval: float = 10.0,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Nothing is fetched yet.
+        """Create the cache without fetching.
 
         Args:
-            url: Where the key set is.
-            http: Asks it; closed by `close`.
-            algorithms: Those that tokens may be signed with, none of them HMAC.
-            refresh: Seconds after which it is asked for in the background.
-            max_stale: Seconds after which keys are no longer used when they could not be fetched anew: how long a key
-                that was withdrawn may live while the URL does not answer.
-            minimum_interval: Least seconds between two attempts.
-            clock: Seconds, monotonic.
+            url: The JWKS URL.
+            http: The client; closed by `close`.
+            algorithms: The allowed algorithms, none of them HMAC.
+            refresh: The age in seconds at which keys are refreshed in the background.
+            max_stale: The age in seconds at which keys expire. Bounds how long a revoked key works during an outage.
+            minimum_interval: Minimum seconds between fetches.
+            clock: Returns monotonic seconds.
         """
         self._url = url
         self._http = http
@@ -97,10 +93,10 @@ class RemoteKeys:
         return self._algorithms
 
     async def find(self, kid: str | None, algorithm: str) -> AllowedPublicKeys | None:
-        """The key with this id for this algorithm, or None; without an id, the one key there is for the algorithm.
+        """The key for an id and algorithm, or None. Without an id, exactly one key must fit the algorithm.
 
         Raises:
-            KeysUnavailableError: Nothing is known, and the URL gives no key set.
+            KeysUnavailableError: The cache is empty or expired, and could not be refreshed.
         """
         age = self._age()
         if age is None or age > self._max_stale:
@@ -121,43 +117,43 @@ class RemoteKeys:
 
     def _known(self, kid: str | None, algorithm: str) -> AllowedPublicKeys | None:
         fitting = [key for key in self._keys if key.fits(algorithm) and kid in (None, key.kid)]
-        # Without an id there must be no choice: to try one key after the other is work that strangers would cause.
+        # Without an id the match must be unique: trying each key would let unauthenticated clients waste CPU.
         return fitting[0].key if len(fitting) == 1 or (fitting and kid is not None) else None
 
     async def _fetch(self) -> None:
         task = self._start_fetching()
         if task is not None:
-            # One client that goes away must not end the attempt that others wait for.
+            # A disconnecting client must not cancel a fetch that others are awaiting.
             await asyncio.shield(task)
 
     def _start_fetching(self) -> asyncio.Task[None] | None:
-        """The attempt under way, or a new one; None when the last one is too recent."""
+        """Return the running fetch or start one; None if the last one was too recent."""
         if self._fetching is None:
             now = self._clock()
             if self._tried_at is not None and now - self._tried_at < self._minimum_interval:
                 return None
             self._tried_at = now
-            self._fetching = asyncio.create_task(self._ask())
-            self._fetching.add_done_callback(self._has_asked)
+            self._fetching = asyncio.create_task(self._request())
+            self._fetching.add_done_callback(self._fetch_done)
         return self._fetching
 
-    def _has_asked(self, _task: asyncio.Task[None]) -> None:
+    def _fetch_done(self, _task: asyncio.Task[None]) -> None:
         self._fetching = None
 
-    async def _ask(self) -> None:
+    async def _request(self) -> None:
         try:
             answer = await self._http.get(self._url)
             if answer.status != 200:
-                raise HttpServiceError(f"it answered with the status {answer.status}")
+                raise HttpServiceError(f"unexpected HTTP status {answer.status}")
             keys = parse_key_set(answer.body)
         except (HttpServiceError, ValueError) as error:
-            _log.warning("No new key set from %s: %s", self._url, error)
+            _log.warning("Cannot fetch the key set from %s: %s", self._url, error)
             return
         self._keys = keys
         self._fetched_at = self._clock()
 
     async def close(self) -> None:
-        """End an attempt that is under way and close the connections."""
+        """Cancel any running fetch and close the connections."""
         if self._fetching is not None:
             self._fetching.cancel()
             await asyncio.wait([self._fetching])
@@ -165,18 +161,17 @@ class RemoteKeys:
 
 
 def parse_key_set(body: bytes) -> tuple[PublicKey, ...]:
-    """The public keys for signatures in a JSON Web Key Set; ValueError where there are none.
+    """The public signing keys of a JSON Web Key Set; raises ValueError if there are none.
 
-    Secrets (`oct`) are left out: what everyone can fetch proves nothing. So are keys for encryption, and kinds that are
-    not known here, and RSA keys that are too short.
+    Skips symmetric (`oct`) keys, which anyone could fetch, as well as encryption keys, unknown types and weak RSA keys.
     """
     try:
         entries = json.loads(body)["keys"]
     except (ValueError, RecursionError, TypeError, KeyError):
-        raise ValueError("what it gave is no JSON Web Key Set") from None
+        raise ValueError("the response is not a JSON Web Key Set") from None
     keys = tuple(key for entry in entries if (key := _public_key(entry)) is not None)
     if not keys:
-        raise ValueError("its key set has no public key for signatures")
+        raise ValueError("the key set has no public signing key")
     return keys
 
 
@@ -190,7 +185,7 @@ def _public_key(entry: Any) -> PublicKey | None:
         key = jwt.PyJWK(entry)
     except (jwt.PyJWTError, ValueError, TypeError):
         return None
-    if isinstance(key.key, rsa.RSAPublicKey) and key.key.key_size < LEAST_RSA_BITS:
+    if isinstance(key.key, rsa.RSAPublicKey) and key.key.key_size < MIN_RSA_BITS:
         return None
     kid = entry.get("kid")
     return PublicKey(kid if isinstance(kid, str) else None, family, entry.get("alg"), key.key)

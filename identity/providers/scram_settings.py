@@ -12,7 +12,7 @@ from identity.passwords import SCRAM_MECHANISMS
 from identity.providers.scram import ScramProvider
 from identity.setting_values import known_names, secret_of
 
-_LEAST_SECRET = 16  # bytes: as hard to guess as a key of AES-128, if they are random
+_MIN_SECRET_BYTES = 16  # bytes; if random, as strong as an AES-128 key
 
 
 class ScramSettings(ScramSection):
@@ -22,7 +22,7 @@ class ScramSettings(ScramSection):
     def _is_consistent(self) -> Self:
         known_names(self.methods, SCRAM_MECHANISMS)
         if not self.methods:
-            raise ValueError(f"methods is empty: take some of {', '.join(SCRAM_MECHANISMS)}")
+            raise ValueError(f"methods is empty: choose from {', '.join(SCRAM_MECHANISMS)}")
         self._secret()
         return self
 
@@ -30,16 +30,16 @@ class ScramSettings(ScramSection):
         secret = secret_of("secret", self.secret, self.secret_file)
         if secret is None:
             raise ValueError(
-                "secret or secret_file must be set, to the same random text on all gateways: without it, strangers "
-                "could find out which user names there are"
+                "secret or secret_file must be set, to the same random value on all gateways: without it, attackers "
+                "could enumerate user names"
             )
         value = secret.get_secret_value().encode()
-        if len(value) < _LEAST_SECRET:
+        if len(value) < _MIN_SECRET_BYTES:
             raise ValueError(
-                f"the secret has {len(value)} bytes: make it at least {_LEAST_SECRET}, at random"
+                f"the secret has {len(value)} bytes: use at least {_MIN_SECRET_BYTES} random bytes"
             )
         return value
 
     def provider(self, lookup: ScramLookup) -> ScramProvider:
-        """The provider that is configured so."""
+        """Build the provider from these settings."""
         return ScramProvider(lookup, self._secret(), methods=self.methods)

@@ -1,8 +1,7 @@
-"""The key that a token's signature is checked with, and the algorithms it may be checked by: fixed by configuration.
+"""Configured keys and algorithms for verifying JWT signatures.
 
-A token names its algorithm itself, and an attacker writes tokens. So what the header says only chooses among those that
-the configuration allows, and the kinds are never mixed: where a public key is configured no HMAC is allowed (else the
-public key would be the secret), where a secret is, nothing but HMAC. `none` is never an algorithm.
+A token's header is untrusted, so it can only select among the configured algorithms. To prevent algorithm confusion,
+a public key never allows HMAC and a secret allows only HMAC. `none` is never allowed.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ PUBLIC_KEY_ALGORITHMS = RSA_ALGORITHMS + EC_ALGORITHMS + EDWARDS_ALGORITHMS
 
 
 _CURVES = {"ES256": "secp256r1", "ES384": "secp384r1", "ES512": "secp521r1"}
-LEAST_RSA_BITS = 2048
-"""Of a key that is good for RSA signatures (RFC 7518, section 3.3)."""
+MIN_RSA_BITS = 2048
+"""The minimum RSA key size (RFC 7518, section 3.3)."""
 
 
 class SigningKeys(Protocol):
-    """Where keys come from."""
+    """A source of verification keys."""
 
     @property
     def algorithms(self) -> Sequence[str]:
@@ -37,15 +36,15 @@ class SigningKeys(Protocol):
         ...
 
     async def find(self, kid: str | None, algorithm: str) -> AllowedPublicKeys | str | bytes | None:
-        """The key for a token whose header names this key id and this (allowed) algorithm; None where there is none.
+        """The key for a token's key id and (allowed) algorithm, or None.
 
         Raises:
-            KeysUnavailableError: Keys are elsewhere, and cannot be had now (`identity.providers.remote_keys`).
+            KeysUnavailableError: Remote keys cannot be fetched (`identity.providers.remote_keys`).
         """
         ...
 
     async def close(self) -> None:
-        """Let go of what finding keys needs."""
+        """Release resources."""
         ...
 
 
@@ -63,11 +62,11 @@ class FixedKey:
         return self._algorithms
 
     async def find(self, kid: str | None, algorithm: str) -> AllowedPublicKeys | str | bytes | None:  # noqa: ARG002
-        """The key: there is but one, whatever id the token gives it."""
+        """Return the key, regardless of the token's key id."""
         return self._key
 
     async def close(self) -> None:
-        """Nothing to let go of."""
+        """There is nothing to release."""
 
 
 def shared_secret(secret: str, algorithms: Sequence[str]) -> FixedKey:
@@ -81,7 +80,7 @@ def shared_secret(secret: str, algorithms: Sequence[str]) -> FixedKey:
         raise ValueError(f"with a secret, the algorithms can be {', '.join(HMAC_ALGORITHMS)}, not {wrong}")
     needed = max(int(name[2:]) // 8 for name in algorithms)
     if len(secret.encode()) < needed:
-        raise ValueError(f"the secret is too short: {max(algorithms)} wants at least {needed} bytes")
+        raise ValueError(f"the secret is too short: {max(algorithms)} requires at least {needed} bytes")
     try:
         jwt.get_algorithm_by_name(algorithms[0]).prepare_key(secret)
     except jwt.InvalidKeyError:
@@ -93,22 +92,22 @@ def public_key(pem: bytes, algorithms: Sequence[str]) -> FixedKey:
     """A public key in PEM (SubjectPublicKeyInfo).
 
     Raises:
-        ValueError: It is no such key, or an algorithm is not for it.
+        ValueError: The key is invalid or does not support one of the algorithms.
     """
     try:
         key = load_pem_public_key(pem)
     except (ValueError, UnsupportedAlgorithm):
-        raise ValueError("it has no public key in PEM form (-----BEGIN PUBLIC KEY-----)") from None
+        raise ValueError("expected a public key in PEM format (-----BEGIN PUBLIC KEY-----)") from None
     if isinstance(key, rsa.RSAPublicKey):
-        if key.key_size < LEAST_RSA_BITS:
-            raise ValueError(f"its key has {key.key_size} bits: RSA wants at least {LEAST_RSA_BITS}")
+        if key.key_size < MIN_RSA_BITS:
+            raise ValueError(f"the key has {key.key_size} bits: RSA requires at least {MIN_RSA_BITS}")
         fitting: Sequence[str] = RSA_ALGORITHMS
     elif isinstance(key, ec.EllipticCurvePublicKey):
         fitting = tuple(name for name in EC_ALGORITHMS if _CURVES[name] == key.curve.name)
     elif isinstance(key, ed25519.Ed25519PublicKey | ed448.Ed448PublicKey):
         fitting = EDWARDS_ALGORITHMS
     else:
-        raise ValueError("its key is neither RSA nor of an elliptic curve")
+        raise ValueError("unsupported key type: use an RSA, EC or EdDSA key")
     wrong = [name for name in algorithms if name not in fitting]
     if wrong or not algorithms:
         raise ValueError(f"with this key, the algorithms can be {', '.join(fitting)}, not {wrong}")

@@ -1,7 +1,7 @@
-"""Clients that TLS knows by their certificates: a common name along the chain finds the credentials.
+"""Authenticates TLS clients by a common name in their certificate chain.
 
-Every certificate here comes from an authority that the listener trusts; which of its clients are let in, and as what,
-is what credentials say: by the client's own name, by that of the authority above it, or by a pattern for either.
+The listener has verified the chain against its CAs. Credentials decide which clients are accepted and with what
+permissions, by matching the name of the leaf or an issuer, exactly or by pattern.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from identity.providers.certificate_names import CertificateError, names_along
 
 _log = logging.getLogger(__name__)
 
-TELLS_WHOLE_CHAIN = sys.version_info >= (3, 13)
-"""Whether `ssl` tells the chain that it has verified, or only the client's own certificate."""
+HAS_FULL_CHAIN = sys.version_info >= (3, 13)
+"""Whether `ssl` exposes the whole verified chain, not only the leaf."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Known:
-    """The credentials of one revision, ready to be looked up."""
+class _CredentialsIndex:
+    """The credentials of one revision, indexed for lookup."""
 
     revision: int
     exact: dict[str, X509Credentials]
     patterns: tuple[X509Credentials, ...]
 
     def find(self, names: Sequence[str]) -> X509Credentials | None:
-        """Those for the name next to the client; for one name exact ones before patterns, these in their order."""
+        """The match closest to the leaf. For each name, an exact match wins, then the first matching pattern."""
         for name in names:
             exact = self.exact.get(name)
             if exact is not None:
@@ -55,25 +55,23 @@ class X509Provider:
         lookup: X509Lookup,
         *,
         client_id_is_name: bool = False,
-        tells_whole_chain: bool = TELLS_WHOLE_CHAIN,
+        has_full_chain: bool = HAS_FULL_CHAIN,
     ) -> None:
-        """Nothing is asked yet.
+        """Create the provider without querying the database.
 
         Args:
-            lookup: The stored credentials, which are kept here until their revision grows.
-            client_id_is_name: Whether a client's id must be the common name of its own certificate, so that it cannot
-                take another client's session.
-            tells_whole_chain: Whether an attempt's certificates are all of the chain. If not, the issuer that the
-                last one names counts too.
+            lookup: The stored credentials, cached until their revision changes.
+            client_id_is_name: Require the client id to equal the leaf's common name, to prevent session hijacking.
+            has_full_chain: Whether attempts carry the whole chain. If not, the last issuer name is matched too.
         """
         self._lookup = lookup
         self._client_id_is_name = client_id_is_name
-        self._with_issuer = not tells_whole_chain
-        self._known: _Known | None = None
+        self._with_issuer = not has_full_chain
+        self._known: _CredentialsIndex | None = None
         self._reading = asyncio.Lock()
 
     async def authenticate(self, attempt: ConnectAttempt) -> Answer:
-        """Success by the credentials for a name along the chain; skipped without a certificate or credentials."""
+        """Accept a client whose chain matches credentials; skip one without a certificate or a match."""
         if not attempt.certificates:
             return Skipped("the client has no certificate")
         try:
@@ -84,32 +82,32 @@ class X509Provider:
         except DatabaseUnavailableError as error:
             return Failure(str(error), is_temporary=True)
         if credentials is None:
-            return Skipped(f"there are no credentials for {', '.join(map(repr, names.all)) or 'no name'}")
-        if self._client_id_is_name and attempt.client_id != names.own:
-            return Failure(
-                f"the certificate is that of {names.own!r}, and no other client id may be used with it"
+            return Skipped(
+                f"there are no credentials for {', '.join(map(repr, names.all)) or 'a chain without common names'}"
             )
+        if self._client_id_is_name and attempt.client_id != names.own:
+            return Failure(f"the client id must equal the certificate's common name {names.own!r}")
         return Success(
             credentials.client_type,
             credentials.rules,
             f"x509:{credentials.name}",
             credentials_id=credentials.id,
-            username=names.own or "",  # CONNECT may have any user name: nothing has checked that
+            username=names.own or "",  # the CONNECT user name is unverified
         )
 
-    async def _current(self) -> _Known:
+    async def _current(self) -> _CredentialsIndex:
         known = self._known
-        # The revision is read before the credentials: what is kept is never older than it says.
+        # Read the revision first, so that cached credentials are never older than their revision.
         revision = await asyncio.to_thread(self._lookup.revision)
         if known is not None and known.revision == revision:
             return known
         async with self._reading:
-            # Any other revision: that of a database which was restored may be a smaller one.
+            # Test for inequality: a restored database may have a lower revision.
             if self._known is None or self._known.revision != revision:
                 self._known = await asyncio.to_thread(self._read, revision)
             return self._known
 
-    def _read(self, revision: int) -> _Known:
+    def _read(self, revision: int) -> _CredentialsIndex:
         exact: dict[str, X509Credentials] = {}
         patterns = []
         for credentials in self._lookup.x509():
@@ -119,11 +117,11 @@ class X509Provider:
             try:
                 check_pattern(credentials.common_name, placeholders=False)
             except InvalidError as error:
-                # They are checked when they are stored; one that is wrong all the same lets in nobody.
+                # Patterns are validated when stored; if one is invalid anyway, it matches no client.
                 _log.error("The X.509 credentials %s are ignored: %s", credentials.name, error)
             else:
                 patterns.append(credentials)
-        return _Known(revision, exact, tuple(patterns))
+        return _CredentialsIndex(revision, exact, tuple(patterns))
 
     async def close(self) -> None:
-        """Nothing to let go of."""
+        """There is nothing to release."""

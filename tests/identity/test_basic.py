@@ -11,7 +11,7 @@ from identity.answers import ClientType, Failure, Rules, Skipped, Success
 from identity.basic import BasicProvider
 from identity.credentials import BasicCredentials, X509Credentials
 from identity.database import Database
-from identity.passwords import hash_password, is_password, spend_a_check
+from identity.passwords import hash_password, is_password, verify_dummy_hash
 from identity.stored_credentials import StoredCredentials
 from identity.verified_passwords import VerifiedPasswords
 from tests.identity.conftest import Clock
@@ -27,7 +27,7 @@ class Checks:
 
         def spent(password: bytes) -> None:
             self.spent += 1
-            spend_a_check(password)
+            verify_dummy_hash(password)
 
         monkeypatch.setattr(basic_module, "spend_a_check", spent)
 

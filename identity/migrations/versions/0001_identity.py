@@ -1,4 +1,4 @@
-"""Credentials, users of the administration, shared subscriptions, blocked and unauthorized clients, revisions.
+"""Credentials, admin users, shared subscriptions, blocked and unauthorized clients, revisions.
 
 Revision ID: 0001
 """
@@ -63,7 +63,7 @@ def _users() -> None:
 
 
 def upgrade() -> None:
-    """Make the tables; there is no user, so nobody can log in before the first one is added."""
+    """Create the tables, without a default user."""
     revisions = op.create_table(
         "identity_revision", sa.Column("table_group", sa.Text, primary_key=True), _number("revision")
     )
@@ -100,7 +100,7 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Drop the tables, and all that they held."""
+    """Drop the tables and their data."""
     for table in (
         "unauthorized_client", "blocked_client", "shared_subscription", "admin_user_credentials", "admin_user",
         "mqtt_credentials", "identity_revision",

@@ -1,4 +1,4 @@
-"""Roles of the administration's users, who is logged in, and tokens of programs.
+"""User roles, console logins and API tokens.
 
 Revision ID: 0002
 """
@@ -13,7 +13,7 @@ depends_on = None
 
 
 def upgrade() -> None:
-    """Users that there are keep what they could do, which was everything."""
+    """Existing users become administrators, so they keep full access."""
     op.add_column("admin_user", sa.Column("role", sa.Text, nullable=False, server_default="administrator"))
     op.create_table(
         "admin_login",
@@ -27,6 +27,6 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Everybody is logged out, and may do everything again."""
+    """Revoke all tokens and give every user full access."""
     op.drop_table("admin_login")
     op.drop_column("admin_user", "role")

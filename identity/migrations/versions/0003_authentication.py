@@ -1,4 +1,4 @@
-"""Which authentication providers there are, in what order, and their settings.
+"""The order and settings of authentication providers.
 
 Revision ID: 0003
 """
@@ -17,7 +17,7 @@ _REVISIONS = sa.table(
 
 
 def upgrade() -> None:
-    """Nothing is chosen here: gateways go on as their environment says."""
+    """Create an empty table, so gateways keep using their local configuration."""
     op.create_table(
         "authentication_choice",
         sa.Column("part", sa.Text, primary_key=True),
@@ -27,6 +27,6 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """What was chosen is forgotten, and gateways do what their environment says."""
+    """Drop the stored settings; gateways fall back to their local configuration."""
     op.drop_table("authentication_choice")
     op.execute(_REVISIONS.delete().where(_REVISIONS.c.table_group == "authentication"))

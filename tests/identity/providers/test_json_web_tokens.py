@@ -124,10 +124,12 @@ def from_now(claims: dict[str, Any]) -> dict[str, Any]:
     ],
     ids=str,
 )
-async def test_times_issuer_and_audience_must_fit(claims: dict[str, Any], demands: dict[str, Any]) -> None:
+async def test_times_issuer_and_audience_must_fit(
+    claims: dict[str, Any], requirements: dict[str, Any]
+) -> None:
     assert isinstance(
         await judge(
-            with_hmac({"alg": "HS256"}, {"exp": LATER, **from_now(claims)}, SECRET.encode()), **demands
+            with_hmac({"alg": "HS256"}, {"exp": LATER, **from_now(claims)}, SECRET.encode()), **requirements
         ),
         Failure,
     )
@@ -144,9 +146,9 @@ async def test_times_issuer_and_audience_must_fit(claims: dict[str, Any], demand
     ],
     ids=str,
 )
-async def test_what_fits_is_taken(claims: dict[str, Any], demands: dict[str, Any]) -> None:
+async def test_what_fits_is_taken(claims: dict[str, Any], requirements: dict[str, Any]) -> None:
     said = {name: value for name, value in {"exp": LATER, **from_now(claims)}.items() if value is not None}
-    assert isinstance(await judge(jwt.encode(said, SECRET), **demands), Success)
+    assert isinstance(await judge(jwt.encode(said, SECRET), **requirements), Success)
 
 
 @pytest.mark.parametrize(

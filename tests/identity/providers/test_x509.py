@@ -67,7 +67,7 @@ async def judge(
     client_id: str = "c1",
     client_id_is_name: bool = False,
 ) -> Answer:
-    provider = X509Provider(Stored(*credentials), client_id_is_name=client_id_is_name, tells_whole_chain=True)
+    provider = X509Provider(Stored(*credentials), client_id_is_name=client_id_is_name, has_full_chain=True)
     return await provider.authenticate(ConnectAttempt(client_id, "someone", b"pw", tuple(chain)))
 
 
@@ -170,7 +170,7 @@ def test_a_chain_is_not_endless(root: Issued) -> None:
 
 async def test_credentials_are_read_again_when_some_have_changed(sensor: Issued) -> None:
     stored = Stored(exact("sensor-7"))
-    provider = X509Provider(stored, tells_whole_chain=True)
+    provider = X509Provider(stored, has_full_chain=True)
     attempt = ConnectAttempt("c1", certificates=sensor.chain)
     for _ in range(3):
         assert isinstance(await provider.authenticate(attempt), Success)

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from identity.answers import Answer
 from identity.attempt import ConnectAttempt
-from identity.providers.json_web_tokens import JwtProvider, TokenDemands
+from identity.providers.json_web_tokens import JwtProvider, TokenRequirements
 from identity.providers.signing_keys import SigningKeys, shared_secret
 
 SECRET = "a secret of thirty-two bytes, or more"
@@ -36,11 +36,11 @@ async def judge(
     client_id: str = "c1",
     username: str | None = None,
     is_id_assigned: bool = False,
-    **demands: Any,
+    **requirements: Any,
 ) -> Answer:
     """What the provider says of a CONNECT with this password."""
     password = token.encode() if isinstance(token, str) else token
-    provider = JwtProvider(keys or shared_secret(SECRET, ["HS256"]), TokenDemands(**demands))
+    provider = JwtProvider(keys or shared_secret(SECRET, ["HS256"]), TokenRequirements(**requirements))
     attempt = ConnectAttempt(client_id, username, password, is_id_assigned=is_id_assigned)
     return await provider.authenticate(attempt)
 
