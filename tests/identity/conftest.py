@@ -1,4 +1,4 @@
-"""Databases for the tests of identity: a file of SQLite each, and for some tests one in a PostgreSQL, too."""
+"""Identity database fixtures on SQLite and PostgreSQL."""
 
 from __future__ import annotations
 

@@ -177,7 +177,7 @@ def test_a_scram_name_is_stored_as_clients_send_it(stored: StoredCredentials, us
 
 
 class Gate(BasicProvider):
-    """A provider that waits to be let go on, and says whom it was asked about."""
+    """A provider that blocks until released and records its calls."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []

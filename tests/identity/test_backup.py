@@ -1,4 +1,4 @@
-"""What docs/operations.md says of backing up the database of identity and of putting it back, done so."""
+"""The identity database's backup and restore procedure from docs/operations.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The basic provider: who is let in, and what a check costs and remembers."""
+"""The basic provider: credential matching, hashing cost and caching."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.identity.conftest import Clock
 
 
 class Checks:
-    """Counts the Argon2 checks, which do the same as ever."""
+    """Counts Argon2 checks without changing them."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.count = 0
@@ -29,7 +29,7 @@ class Checks:
             self.spent += 1
             verify_dummy_hash(password)
 
-        monkeypatch.setattr(basic_module, "spend_a_check", spent)
+        monkeypatch.setattr(basic_module, "verify_dummy_hash", spent)
 
     def is_password(self, password: bytes, password_hash: str) -> bool:
         self.count += 1

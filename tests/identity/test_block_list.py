@@ -1,4 +1,4 @@
-"""Who is kept out by a list of blocked clients."""
+"""Block list matching and validation."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ ID, USER, ADDRESS = Subject.CLIENT_ID, Subject.USERNAME, Subject.ADDRESS
 
 
 def found(block: Block, client_id: str = "c", username: str | None = "u", address: str = "192.0.2.7") -> bool:
-    """Whether a list of one entry keeps a client out."""
+    """Whether a single entry blocks a client."""
     blocks = BlockList([block.checked()])
     assert len(blocks) == 1
     return blocks.find(client_id, username, address, 1_000) is not None
@@ -60,15 +60,15 @@ def test_addresses_have_one_form() -> None:
 @pytest.mark.parametrize(
     ("block", "said"),
     [
-        (Block(ADDRESS, "192.0.2"), "no IP address"),
-        (Block(ADDRESS, "192.0.2.0/24"), "no IP address"),
-        (Block(ID, "(", is_pattern=True), "cannot be read"),
-        (Block(ID, "${clientid}", is_pattern=True), "no meaning here"),
+        (Block(ADDRESS, "192.0.2"), "not an IP address"),
+        (Block(ADDRESS, "192.0.2.0/24"), "not an IP address"),
+        (Block(ID, "(", is_pattern=True), "is invalid"),
+        (Block(ID, "${clientid}", is_pattern=True), "not supported here"),
         (Block(ID, "a\0"), r"U\+0000"),
         (Block(ID, "a\ud800"), "UTF-8"),
     ],
 )
-def test_what_cannot_be(block: Block, said: str) -> None:
+def test_invalid_input_is_rejected(block: Block, said: str) -> None:
     with pytest.raises(InvalidError, match=said):
         block.checked()
 

@@ -1,4 +1,4 @@
-"""The order of providers: who is asked, whose word counts, and that nothing that goes wrong lets anybody in."""
+"""The provider chain: order, precedence and failing closed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SUCCESS = Success(ClientType.APPLICATION, Rules(publish=()), "two:ann")
 
 
 class Scripted:
-    """A provider that says what it is told to, and counts."""
+    """A provider that returns a scripted result and counts its calls."""
 
     def __init__(self, name: str, answer: Answer | Exception) -> None:
         self.name = name
@@ -68,7 +68,7 @@ async def test_whom_all_have_skipped_is_turned_away() -> None:
 async def test_a_provider_that_breaks_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
     one, two = Scripted("one", RuntimeError("a bug")), Scripted("two", SUCCESS)
     answer = await Chain([one, two]).authenticate(ATTEMPT)
-    assert answer == Failure("one: it broke", is_temporary=True)
+    assert answer == Failure("one: internal error", is_temporary=True)
     assert two.asked == 0
     assert "a bug" in caplog.text
 
@@ -95,7 +95,7 @@ async def test_a_conversation_that_breaks_is_a_failure(caplog: pytest.LogCapture
 
     conversation = Chain([ScramProvider(Broken(), b"sixteen random b")]).converse("SCRAM-SHA-256", ATTEMPT)
     assert conversation is not None
-    broken = Failure("scram: it broke", is_temporary=True)
+    broken = Failure("scram: internal error", is_temporary=True)
     assert await conversation.start(b"n,,n=ann,r=abc") == broken
     assert await conversation.go_on(b"c=biws,r=abc,p=AAAA") == broken
     assert await conversation.start(b"n,,n=ann,r=abc") == broken

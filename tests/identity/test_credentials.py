@@ -1,4 +1,4 @@
-"""Credentials that cannot be, and placeholders that they do not prove."""
+"""Credentials validation and unverified placeholders."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ BOTH = Rules(("${clientid}",), ("${username}",))
     ("credentials", "said"),
     [
         (BasicCredentials(name="a"), "need a client id, a user name, or both"),
-        (BasicCredentials(name="", client_id="c"), "name of the credentials is empty"),
+        (BasicCredentials(name="", client_id="c"), "credentials name is empty"),
         (BasicCredentials(name="é" * 200, client_id="c"), "400 bytes"),
         (BasicCredentials(name="a", client_id=""), "client id is empty"),
-        (BasicCredentials(name="a", username="u\0"), r"user name holds U\+0000"),
+        (BasicCredentials(name="a", username="u\0"), r"user name contains U\+0000"),
         (BasicCredentials(name="a", username="\ud800"), "not valid UTF-8"),
         (BasicCredentials(name="a", client_id="c" * 65_536), "65536 bytes"),
-        (BasicCredentials(name="a", client_id="c", rules=Rules(("(",))), "cannot be read"),
+        (BasicCredentials(name="a", client_id="c", rules=Rules(("(",))), "is invalid"),
         (X509Credentials(name="a", common_name=""), "common name is empty"),
-        (X509Credentials(name="a", common_name="(", is_pattern=True), "cannot be read"),
-        (X509Credentials(name="a", common_name="${clientid}", is_pattern=True), "no meaning here"),
+        (X509Credentials(name="a", common_name="(", is_pattern=True), "is invalid"),
+        (X509Credentials(name="a", common_name="${clientid}", is_pattern=True), "not supported here"),
         (ScramCredentials(name="a", username="u", verifiers={}), "need a password"),
         (ScramCredentials(name="a", username="", verifiers=VERIFIERS), "user name is empty"),
     ],
 )
-def test_what_cannot_be(credentials: Credentials, said: str) -> None:
+def test_invalid_input_is_rejected(credentials: Credentials, said: str) -> None:
     with pytest.raises(InvalidError, match=said) as caught:
         check_credentials(credentials)
     assert "\n" not in str(caught.value)

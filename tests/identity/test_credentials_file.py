@@ -1,4 +1,4 @@
-"""Credentials in CSV: what comes of the cells, and what is said of a file that cannot be."""
+"""Parsing credentials from CSV, and the errors for invalid files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SECRET = "s3cret-pw"
 
 
 def read(*lines: str) -> list[Credentials]:
-    """What stands in these lines."""
+    """Parse these lines."""
     return read_credentials(io.StringIO("\n".join(lines), newline=""))
 
 
@@ -69,7 +69,7 @@ def test_each_kind() -> None:
         (["name,Name"], "appears twice"),
         (["name,client_id,password", f"a,c,{SECRET},x"], "line 2: cell 4 has no column"),
         (["name,client_id", "a,c", "b,d", "a,e"], "line 4: the name is already used in line 2"),
-        (["name,client_id,password", f",c,{SECRET}"], "line 2: the name of the credentials is empty"),
+        (["name,client_id,password", f",c,{SECRET}"], "line 2: the credentials name is empty"),
         (["name,password", f"a,{SECRET}"], "line 2: the credentials 'a' need a client id"),
         (["name,client_id,client type", f"a,c,{SECRET}"], "line 2: client type: write one of"),
         (["name,client_id,kind", f"a,c,{SECRET}"], "line 2: kind: write one of"),

@@ -46,15 +46,18 @@ def test_no_password_is_shown(url: str, without: str) -> None:
         ("", "must begin with sqlite:/// or postgresql://"),
         ("s3cr", "must begin with"),
         ("mysql://me:s3cr@h/db", "must begin with"),
-        ("sqlite://", r"needs a file: write sqlite:///identity\.db"),
+        ("sqlite://", r"needs a file: use a URL such as sqlite:///identity\.db"),
         ("sqlite:///:memory:", "needs a file"),
         (
             "sqlite:////nowhere/at/all/identity.db",
-            "folder /nowhere/at/all of the database's file does not exist",
+            "directory /nowhere/at/all does not exist",
         ),
         ("sqlite:////dev", "cannot be opened"),
-        ("postgresql://me:s3cr@h:port/db", "cannot be read: write postgresql://user:password@host"),
-        ("postgresql://me:s3cr:s3cr@h:s3cr", "cannot be read"),
+        (
+            "postgresql://me:s3cr@h:port/db",
+            "invalid database URL postgresql://…: use postgresql://user:password@host",
+        ),
+        ("postgresql://me:s3cr:s3cr@h:s3cr", "invalid database URL"),
         ("postgresql:me:s3cr@h", "must begin with"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Patterns: what may stand in them, and names in the place of placeholders."""
+"""Pattern validation and placeholder substitution."""
 
 from __future__ import annotations
 
@@ -49,24 +49,24 @@ def test_what_can_be(pattern: str) -> None:
     ("pattern", "said"),
     [
         ("", "is empty: write"),
-        ("(", r"cannot be read: missing \)"),
-        ("a**", "cannot be read"),
-        (r"(a)\1", "cannot be read"),
-        ("(?=a)", "cannot be read"),
+        ("(", r"is invalid: missing \)"),
+        ("a**", "is invalid"),
+        (r"(a)\1", "is invalid"),
+        ("(?=a)", "is invalid"),
         ("a" * (MAX_PATTERN + 1), "1001 characters"),
         ("a/${clientId}", "the only placeholders are"),
         ("a/${cn}", "the only placeholders are"),
         ("a/[${clientid}]", "move it out"),
         ("a/[^${username}]*", "move it out"),
         (r"a/\Q${clientid}\E", "move it out"),
-        (r"\x{${clientid}", "cannot be read"),
-        ("(?P<${clientid}>a)", "cannot be read"),
-        ("\ud800", "cannot be read"),
-        ("(?-s)a/.*", "leave that out"),
-        ("(?i-ms:a/.*)", "leave that out"),
+        (r"\x{${clientid}", "is invalid"),
+        ("(?P<${clientid}>a)", "is invalid"),
+        ("\ud800", "is invalid"),
+        ("(?-s)a/.*", "keep it set"),
+        ("(?i-ms:a/.*)", "keep it set"),
     ],
 )
-def test_what_cannot_be(pattern: str, said: str, capfd: pytest.CaptureFixture[str]) -> None:
+def test_invalid_input_is_rejected(pattern: str, said: str, capfd: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(InvalidError, match=said) as caught:
         check_pattern(pattern)
     assert "\n" not in str(caught.value)
@@ -74,7 +74,7 @@ def test_what_cannot_be(pattern: str, said: str, capfd: pytest.CaptureFixture[st
 
 
 def test_placeholders_can_be_without_meaning() -> None:
-    with pytest.raises(InvalidError, match="no meaning here"):
+    with pytest.raises(InvalidError, match="not supported here"):
         check_pattern("a${clientid}", placeholders=False)
     check_pattern("a.*", placeholders=False)
 

@@ -205,7 +205,7 @@ class TestUsers:
         assert users.authenticate("ann", "second-password") is None
         assert both.revisions()[Group.USERS] == revision + 3
 
-    def test_what_cannot_be(self, both: Database) -> None:
+    def test_invalid_input_is_rejected(self, both: Database) -> None:
         users = Users(both)
         users.add("ann", "password-1")
         with pytest.raises(AlreadyThereError, match="users password"):
@@ -325,7 +325,7 @@ class TestBlocked:
         assert blocked.list() == [replace(by_id, reason="more noise")]
         with pytest.raises(NotThereError):
             blocked.remove(by_address)
-        with pytest.raises(InvalidError, match="no IP address"):
+        with pytest.raises(InvalidError, match="not an IP address"):
             blocked.put([by_address, Block(Subject.ADDRESS, "example.org")])
         assert len(blocked.list()) == 1
 

@@ -1,4 +1,4 @@
-"""Rules: what a client may publish and subscribe to, and what no name that it gives itself changes."""
+"""Publish and subscribe authorization, including hostile client names."""
 
 from __future__ import annotations
 
@@ -56,8 +56,8 @@ def test_more_topics_than_are_remembered() -> None:
 
 
 def test_clients_with_many_topics_share_the_room_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever has few is remembered in any case, and who goes makes room."""
-    monkeypatch.setattr(Permissions, "_room", 100)
+    """Every client gets a minimum cache, and returns its part of the shared budget when it leaves."""
+    monkeypatch.setattr(Permissions, "_budget", 100)
     greedy, late, plain = permissions("a/.*"), permissions("a/.*"), permissions("a/.*")
     for client, topics, remembered in ((greedy, 200, 116), (late, 200, 16), (plain, 10, 10)):
         for number in range(topics):
@@ -122,7 +122,7 @@ def test_a_group_cannot_carry_the_filter_that_a_pattern_wants() -> None:
 
 
 class TestCraftedNames:
-    """What a client cannot reach by calling itself something."""
+    """A client cannot widen its rules through its choice of name."""
 
     @pytest.mark.parametrize(
         "name",
@@ -177,12 +177,12 @@ class TestCraftedNames:
 @pytest.mark.parametrize(
     ("rules", "said"),
     [
-        (Rules(publish=("(",)), "cannot be read"),
+        (Rules(publish=("(",)), "is invalid"),
         (Rules(subscribe=("a/${x}",)), "placeholders"),
         (Rules(publish=("a",) * (MAX_PATTERNS + 1)), "101 patterns"),
     ],
 )
-def test_rules_that_cannot_be(rules: Rules, said: str) -> None:
+def test_invalid_rules_are_rejected(rules: Rules, said: str) -> None:
     with pytest.raises(InvalidError, match=said):
         check_rules(rules)
 

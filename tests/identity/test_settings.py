@@ -1,4 +1,4 @@
-"""The settings of authentication: what they make, and that what is wrong is told clearly and without its value."""
+"""Authentication settings: the providers they build, and errors that reveal no secret."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def configure(given: pytest.MonkeyPatch, **settings: str) -> None:
 
 
 def wrong(given: pytest.MonkeyPatch, **settings: str) -> str:
-    """What is said of settings that are wrong."""
+    """The error message for invalid settings."""
     configure(given, **settings)
     with pytest.raises(InvalidError) as raised:
         load_settings()
@@ -135,14 +135,14 @@ async def test_secrets_may_stand_in_the_environment_or_in_a_file(
     [
         (
             {"PROVIDERS": "basic,ldap"},
-            "SLUICEMQ_AUTH_PROVIDERS: .*no 'ldap': take some of basic, x509, jwt, http, scram",
+            "SLUICEMQ_AUTH_PROVIDERS: .*unknown value 'ldap': choose from basic, x509, jwt, http, scram",
         ),
-        ({"PROVIDERS": "basic,basic"}, "'basic' stands there twice"),
+        ({"PROVIDERS": "basic,basic"}, "'basic' is listed twice"),
         (
             {"PROVIDERS": "jwt"},
             r"SLUICEMQ_AUTH_JWT_…: .*one of secret, public_key \(or a file with either\) and jwks_url",
         ),
-        ({"PROVIDERS": "jwt", "JWT_SECRET": "hush-hush"}, "too short: HS256 wants at least 32 bytes"),
+        ({"PROVIDERS": "jwt", "JWT_SECRET": "hush-hush"}, "too short: HS256 requires at least 32 bytes"),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_ALGORITHMS": "RS256"}, "can be HS256, HS384, HS512"),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_ALGORITHMS": "none"}, "can be HS256, HS384, HS512"),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_JWKS_URL": "https://keys.example"}, "one of secret"),
@@ -155,51 +155,57 @@ async def test_secrets_may_stand_in_the_environment_or_in_a_file(
             "/nowhere/at-all cannot be read: No such file",
         ),
         ({"PROVIDERS": "jwt", "JWT_SECRET_FILE": "/dev/null"}, "is empty"),
-        ({"PROVIDERS": "jwt", "JWT_PUBLIC_KEY_FILE": "/dev/null"}, "no public key in PEM form"),
+        ({"PROVIDERS": "jwt", "JWT_PUBLIC_KEY_FILE": "/dev/null"}, "expected a public key in PEM format"),
         ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "http://keys.example/"}, "not protected by TLS"),
-        ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "file:///etc/passwd"}, "no URL"),
-        ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "https://a:hush-hush@keys.example"}, "would show it in logs"),
-        ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "https://k.example", "JWT_ALGORITHMS": "HS256"}, "no 'HS256'"),
+        ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "file:///etc/passwd"}, "invalid URL"),
+        ({"PROVIDERS": "jwt", "JWT_JWKS_URL": "https://a:hush-hush@keys.example"}, "would expose it in logs"),
+        (
+            {"PROVIDERS": "jwt", "JWT_JWKS_URL": "https://k.example", "JWT_ALGORITHMS": "HS256"},
+            "unknown value 'HS256'",
+        ),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_CLAIMS": "{hush-hush"},
             "SLUICEMQ_AUTH_JWT_CLAIMS: .*not valid JSON",
         ),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_CLAIMS": '{"a": "${user}"}'},
-            r"there is no \$\{user\}",
+            r"unknown placeholder \$\{user\}",
         ),
         (
             {"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_CLAIMS": '{"a": "${username}${clientid}"}'},
             "one placeholder",
         ),
-        ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_PUBLISH": '["("]'}, "cannot be read"),
+        ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_PUBLISH": '["("]'}, "is invalid"),
         ({"PROVIDERS": "jwt", "JWT_SECRET": SECRET, "JWT_LEEWAY": "-1"}, "SLUICEMQ_AUTH_JWT_LEEWAY: "),
         ({"PROVIDERS": "http"}, "SLUICEMQ_AUTH_HTTP_URL: Field required"),
         ({"PROVIDERS": "http", "HTTP_URL": "http://auth.example/"}, "not protected by TLS"),
-        ({"PROVIDERS": "http", "HTTP_URL": "https://auth.example:port/"}, "no URL"),
+        ({"PROVIDERS": "http", "HTTP_URL": "https://auth.example:port/"}, "invalid URL"),
         (
             {"PROVIDERS": "http", "HTTP_URL": "https://a.example", "HTTP_BODY": '{"a": "${pw}"}'},
-            r"no \$\{pw\}",
+            r"unknown placeholder \$\{pw\}",
         ),
         (
             {"PROVIDERS": "http", "HTTP_URL": "https://a.example", "HTTP_HEADERS": "hush-hush"},
-            "JSON object of texts",
+            "JSON object of single-line strings",
         ),
         (
             {"PROVIDERS": "http", "HTTP_URL": "https://a.example", "HTTP_HEADERS": '{"A": "x\\r\\nB: y"}'},
-            "one line",
+            "single-line",
         ),
         ({"PROVIDERS": "http", "HTTP_URL": "https://a.example", "HTTP_ON_ERROR": "allow"}, "HTTP_ON_ERROR: "),
         ({"PROVIDERS": "basic", "BASIC_THREADS": "0"}, "SLUICEMQ_AUTH_BASIC_THREADS: "),
-        ({"PROVIDERS": "scram"}, "SLUICEMQ_AUTH_SCRAM_…: .*same random text on all gateways"),
-        ({"PROVIDERS": "scram", "SCRAM_SECRET": "hush-hush"}, "has 9 bytes: make it at least 16"),
-        ({"PROVIDERS": "scram", "SCRAM_SECRET": SECRET, "SCRAM_METHODS": "SCRAM-SHA-1"}, "no 'SCRAM-SHA-1'"),
+        ({"PROVIDERS": "scram"}, "SLUICEMQ_AUTH_SCRAM_…: .*same random value on all gateways"),
+        ({"PROVIDERS": "scram", "SCRAM_SECRET": "hush-hush"}, "has 9 bytes: use at least 16"),
+        (
+            {"PROVIDERS": "scram", "SCRAM_SECRET": SECRET, "SCRAM_METHODS": "SCRAM-SHA-1"},
+            "unknown value 'SCRAM-SHA-1'",
+        ),
         ({"PROVIDERS": "scram", "SCRAM_SECRET": SECRET, "SCRAM_METHODS": ","}, "methods is empty"),
         ({"PROVIDERS": "x509", "X509_CLIENT_ID_IS_NAME": "hush-hush"}, "X509_CLIENT_ID_IS_NAME: "),
     ],
     ids=lambda value: ",".join(value) if isinstance(value, dict) else "",
 )
-def test_what_is_wrong_is_told_without_its_value(
+def test_errors_do_not_reveal_secret_values(
     given: pytest.MonkeyPatch, settings: dict[str, str], said: str
 ) -> None:
     sentence = wrong(given, **settings)
@@ -231,5 +237,5 @@ def test_a_file_of_authorities_that_is_not_there_is_told(given: pytest.MonkeyPat
     configure(given, PROVIDERS=name.split("_")[0].lower(), **{name: "/nowhere/at-all.pem"})
     url = "JWT_JWKS_URL" if name.startswith("JWT") else "HTTP_URL"
     configure(given, **{url: "https://service.example/"})
-    with pytest.raises(InvalidError, match="a file of certificates cannot be used"):
+    with pytest.raises(InvalidError, match="cannot load the CA file"):
         load_settings().chain()

@@ -1,4 +1,4 @@
-"""What the database chooses about authentication providers, and what of it cannot be."""
+"""Storage and validation of the provider configuration."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_a_secret_that_is_left_out_stays_and_one_that_is_none_goes(database: Dat
     [
         ("jwt", {}, "one of secret, public_key"),
         ("jwt", {"secret": "hush"}, "too short"),
-        ("jwt", {"secret": SECRET, "issure": "x"}, "no setting 'issure': it has algorithms"),
+        ("jwt", {"secret": SECRET, "issure": "x"}, "no setting 'issure': use one of algorithms"),
         ("jwt", {"secret_file": "/etc/passwd"}, "SLUICEMQ_AUTH_JWT_SECRET_FILE"),
         ("jwt", {"secret": SECRET, "leeway": -1}, "leeway"),
         ("jwt", {"public_key": "no key"}, "key"),
@@ -70,7 +70,7 @@ def test_a_secret_that_is_left_out_stays_and_one_that_is_none_goes(database: Dat
         ("basic", {"threads": 0}, "threads"),
     ],
 )
-def test_what_cannot_be_is_told_and_not_stored(
+def test_invalid_settings_are_not_stored(
     database: Database, name: str, values: dict[str, Any], said: str
 ) -> None:
     stored = StoredProviders(database)
@@ -86,7 +86,7 @@ def test_an_order_must_work_with_what_is_stored(database: Database) -> None:
     stored = StoredProviders(database)
     with pytest.raises(InvalidError, match="one of secret"):
         stored.put_order(["basic", "jwt"])
-    with pytest.raises(InvalidError, match="there is no 'ldap'"):
+    with pytest.raises(InvalidError, match="unknown value 'ldap'"):
         stored.put_order(["ldap"])
     with pytest.raises(InvalidError, match="twice"):
         stored.put_order(["basic", "basic"])
@@ -96,7 +96,7 @@ def test_an_order_must_work_with_what_is_stored(database: Database) -> None:
         stored.remove_settings("jwt")
     with pytest.raises(NotThereError):
         stored.remove_settings("http")
-    with pytest.raises(NotThereError, match="take one of basic"):
+    with pytest.raises(NotThereError, match="use one of basic"):
         stored.put_settings("ldap", {})
 
 

@@ -1,4 +1,4 @@
-"""A test's side of the persisted log: write it as router and gateways do, and say what the store must then hold."""
+"""Writes the persisted log like the router and gateways, and computes the expected store content."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class Log:
         return {partition: offset + 1 for partition, offset, *_ in self.written}
 
     def owed(self) -> dict[str, tuple[list[int], set[int]]]:
-        """What each client is owed by the whole log, told from the plainest rules: pending offsets, received ones."""
+        """A reference model of each client's pending and received offsets."""
         repeats = {partition: Repeats() for partition in range(self.partitions)}
         clients: dict[str, tuple[int, Backlog[None]]] = {}
         for partition, offset, key, value, headers in self.written:

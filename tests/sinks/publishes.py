@@ -1,4 +1,4 @@
-"""A test's side of `tbmq.msg.all`: write it as gateways and the router do, and say what stands there."""
+"""Writes `tbmq.msg.all` like the gateways and router, and records what was written."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Publishes:
         self._numbers = itertools.count()
 
     def create(self, name: str) -> None:
-        """Make a Kafka topic with as many partitions. What stands there is of an hour long past, and must stay."""
+        """Create a topic with the same partition count, which retains the tests' backdated records."""
         admin = AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 2})
         new = NewTopic(name, self.partitions, 1, config={"retention.ms": "-1"})
         admin.create_topics([new])[name].result(60)

@@ -1,4 +1,4 @@
-"""A sink that runs in this process, on the tests' Spark session, and what a test asks of its store."""
+"""Runs a sink in-process on the tests' Spark session, and inspects its store."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PATIENCE = 120.0
 
 @dataclass
 class Sink:
-    """What a test can ask."""
+    """A handle to the running sink."""
 
     supervisor: Supervisor
     thread: threading.Thread
@@ -87,7 +87,7 @@ def wait_for_end(log: Log, store: Store) -> None:
     until = time.monotonic() + PATIENCE
     while read_positions(store, ends) != ends:
         assert time.monotonic() < until, f"the store stands at {read_positions(store, ends)}, not at {ends}"
-        time.sleep(0.05)  # The store tells nobody when it has changed.
+        time.sleep(0.05)  # no change notification, so poll
 
 
 def stored(log: Log, store: Store) -> dict[str, tuple[list[int], set[int]]]:

@@ -21,7 +21,7 @@ from tests.sinks.running import stored, wait_for_end
 
 @contextmanager
 def job(log: Log, settings: StoreSettings, place: Path) -> Iterator[subprocess.Popen[str]]:
-    """The job that stores what persistent clients are owed."""
+    """Run the session sink's job."""
     arguments = ["--kafka", log.bootstrap, "--topic-prefix", log.topics.prefix, "--interval-ms", "50"]
     with sink_process("sinks.job", arguments, place, {"SLUICEMQ_STORE": settings.url}) as process:
         yield process

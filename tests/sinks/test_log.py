@@ -1,4 +1,4 @@
-"""Where the log ends, beside where the store stands."""
+"""End offsets, and their comparison with stored positions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a sink tells of itself, with a destination and a Kafka that the test plays."""
+"""Sink metrics and health checks, with a fake destination and Kafka."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class PlayedLog:
 
 
 class PlayedDestination:
-    """Stands at an offset, or is away."""
+    """A fake destination, either at a fixed offset or unavailable."""
 
     at: int | None = 10
 

@@ -1,4 +1,4 @@
-"""The sink on a real Kafka and real stores: messages minus acknowledgements, whatever dies in between."""
+"""The session sink on a real Kafka and real stores, including failures."""
 
 from __future__ import annotations
 

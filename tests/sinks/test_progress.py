@@ -1,4 +1,4 @@
-"""One line at a rate that a person can read."""
+"""The rate-limited progress summary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The sinks into SQL on a real Kafka: the message store and statistics, each record once, whatever dies."""
+"""The message and statistics sinks on a real Kafka: exactly-once across crashes."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
     until = time.monotonic() + PATIENCE
     while not holds():
         assert time.monotonic() < until
-        time.sleep(0.05)  # a database tells nobody when it has changed
+        time.sleep(0.05)  # no change notification, so poll
 
 
 @pytest.mark.live

@@ -1,4 +1,4 @@
-"""Sinks that share a process: each has its own end, and only the JVM's is the end of all."""
+"""Sinks in one process fail independently, unless the JVM exits."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ QUIET = TelemetrySettings()
 
 
 class Supervised:
-    """What stands for a supervisor: each run raises the next of these, and the last runs until it is told to stop."""
+    """A fake supervisor: each run raises the next error, and the last one runs until stopped."""
 
     def __init__(self, errors: list[Exception], started: Callable[[], None], ends: bool) -> None:
         self.runs = 0

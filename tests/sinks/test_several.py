@@ -1,4 +1,4 @@
-"""Which sinks are run side by side; that they write, tests/admin/stack/test_sink.py shows."""
+"""The command line of `sinks.several`; tests/admin/stack/test_sink.py covers the writes."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ def cleared(offset: int, client_id: str = "a") -> Event:
 
 
 def batch_for(store: Store, *records: Message | Event, partition: int = 0) -> PartitionBatch:
-    """The records folded from where the store stands."""
+    """Fold records from the stored position."""
     fold = PartitionFold(store.partition_position(partition))
     for record in records:
         fold.take(record)
@@ -49,5 +49,5 @@ def write(store: Store, *records: Message | Event, partition: int = 0) -> int:
 
 
 def offsets(store: Store, client_id: str = "a", partition: int = 0) -> list[int]:
-    """What a client is owed."""
+    """A client's backlog."""
     return [one.offset for one in store.backlog(partition, client_id).messages]

@@ -23,14 +23,14 @@ _numbers = itertools.count(1)
 
 
 class StoreServer(Protocol):
-    """What stores are opened on."""
+    """A test server for stores."""
 
     def fresh(self) -> dict[str, Any]:
         """Arguments of `open_store` for a store that is empty and nobody else's."""
         ...
 
     def stop(self) -> None:
-        """End the server; nothing that it has answered for is lost."""
+        """Stop the server without losing acknowledged writes."""
         ...
 
     def start(self) -> None:
@@ -175,7 +175,7 @@ def running(kind: str) -> Iterator[StoreServer]:
 
 
 def eventually(holds: Callable[[], bool]) -> None:
-    """Wait until a server is there, which nothing tells of."""
+    """Poll until the server responds."""
     deadline = time.monotonic() + _PATIENCE
     while not holds():
         assert time.monotonic() < deadline, "the server does not answer"

@@ -1,4 +1,4 @@
-"""URLs of stores: which there are, what is said about the others, and what logs may show of them."""
+"""Store URLs: supported forms, errors and redaction."""
 
 from __future__ import annotations
 

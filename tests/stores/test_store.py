@@ -1,4 +1,4 @@
-"""What every store does, whatever it is made of."""
+"""The `Store` contract, tested on every backend."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ class TestStore:
         assert counted(store) == WaitingCounts(25, 2, 30)
         assert counted(store, "b") == WaitingCounts(1, 0, 30)
         assert counted(store, "c") == WaitingCounts(0, 0, 30)
-        clock.now += 30  # those before are past their time, and still there
+        clock.now += 30  # the earlier messages have expired but are not deleted yet
         assert counted(store) == WaitingCounts(1, 2, 30)
         assert counted(store, "b") == WaitingCounts(0, 0, 30)
 

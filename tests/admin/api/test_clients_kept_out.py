@@ -21,7 +21,7 @@ def test_block_and_unblock(admin: TestClient) -> None:
     assert admin.delete("/blocked", params=which).status_code == 404
     wrong = admin.post("/blocked", json={"subject": "address", "value": "here"})
     assert wrong.status_code == 422
-    assert "no IP address" in wrong.json()["detail"]
+    assert "not an IP address" in wrong.json()["detail"]
 
 
 def test_who_was_turned_away(admin: TestClient, services: Services) -> None:

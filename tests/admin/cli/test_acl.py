@@ -81,7 +81,7 @@ def test_add_and_remove(acl: Command) -> None:
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
-        ("add a publish (", 2, "cannot be read"),
+        ("add a publish (", 2, "is invalid"),
         ("add x publish a", 1, "there are no credentials 'x'"),
         ("remove a publish x", 1, "a has no such pattern"),
         ("remove b publish x", 1, "b has no such pattern"),

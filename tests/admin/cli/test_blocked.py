@@ -61,9 +61,9 @@ def test_for_a_time(sluicemq: Command, duration: str, seconds: int) -> None:
     [
         ("add a --for 5", 2, "is no duration"),
         ("add a --for 5s --until 2030-01-01", 2, "give one of them"),
-        ("add a --until tomorrow", 2, "is no time"),
-        ("add a --by address", 2, "is no IP address"),
-        ("add ( --pattern", 2, "cannot be read"),
+        ("add a --until tomorrow", 2, "is not a valid time"),
+        ("add a --by address", 2, "is not an IP address"),
+        ("add ( --pattern", 2, "is invalid"),
         ("remove a", 1, "is not blocked by client-id"),
         ("remove a --pattern", 1, "is not blocked by client-id pattern"),
     ],
@@ -89,9 +89,9 @@ def test_import(sluicemq: Command) -> None:
     ("row", "said"),
     [
         ("name,x", "by: write one of client-id, username, address"),
-        ("address,x", "'x' is no IP address"),
+        ("address,x", "'x' is not an IP address"),
         ("username,u,maybe", "pattern: write true or false"),
-        ("username,u,,,soon", "'soon' is no time"),
+        ("username,u,,,soon", "'soon' is not a valid time"),
         ("username,", "the value is empty"),
     ],
 )

@@ -52,7 +52,7 @@ def test_from_first_to_last(sluicemq: Command) -> None:
 @pytest.mark.parametrize(
     ("words", "stdin", "status", "said"),
     [
-        ("add ann --password-stdin", SECRET, 1, "there is a user 'ann' already"),
+        ("add ann --password-stdin", SECRET, 1, "the user 'ann' already exists"),
         ("add bob", "", 2, "There is no terminal"),
         ("add bob --password-stdin", "s3c", 2, "at least 8 characters"),
         ("password bob --password-stdin", SECRET, 1, "there is no user 'bob'"),

@@ -1,4 +1,4 @@
-"""A real HTTP server on loopback for tests, in a thread of its own; what it answers is the test's to say."""
+"""A scriptable HTTP server on loopback, run in a thread."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Request:
-    """What came in."""
+    """A received request."""
 
     method: str
     path: str
@@ -24,13 +24,13 @@ class Request:
 
     @property
     def json(self) -> Any:
-        """The body, read."""
+        """The parsed body."""
         return json.loads(self.body)
 
 
 @dataclass(frozen=True)
 class Reply:
-    """What goes out."""
+    """A response to send."""
 
     body: bytes = b""
     status: int = 200
@@ -44,7 +44,7 @@ class Reply:
 
 @dataclass
 class Loopback:
-    """The server: set `answer`; what came in stands in `requests`."""
+    """Set `answer` to script the server; `requests` records what it received."""
 
     url: str
     answer: Callable[[Request], Reply]
@@ -73,13 +73,13 @@ def http_server(answer: Callable[[Request], Reply], *, certificate: Path | None 
         do_GET = do_POST = _serve  # noqa: N815 - the library's names
 
         def log_message(self, *_: Any) -> None:
-            """Say nothing."""
+            """Suppress the access log."""
 
     class Server(ThreadingHTTPServer):
         daemon_threads = True
 
         def handle_error(self, *_: Any) -> None:
-            """Clients that go away in the middle are what some tests are about."""
+            """Some tests disconnect mid-request on purpose."""
 
     server = Server(("127.0.0.1", 0), Handler)
     scheme = "http"

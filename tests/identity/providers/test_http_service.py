@@ -1,4 +1,4 @@
-"""The HTTP service: a real server on loopback that allows, denies, ignores, hangs, and talks nonsense."""
+"""The HTTP provider against a loopback server: allow, deny, ignore, timeouts and malformed responses."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ async def judge(service: Loopback, attempt: ConnectAttempt = ATTEMPT, **given: A
         await provider.close()
 
 
-async def test_what_the_service_says_counts(service: Loopback) -> None:
+async def test_the_service_decides_the_result(service: Loopback) -> None:
     service.answer = lambda request: Reply.of(
         {"result": {"ann": "allow", "bob": "deny"}.get(request.json["username"], "ignore")}
     )
     assert await judge(service) == Success(ClientType.DEVICE, Rules(), "http")
-    assert await judge(service, ConnectAttempt("c1", "bob", b"pw")) == Failure("the service denies it")
+    assert await judge(service, ConnectAttempt("c1", "bob", b"pw")) == Failure("denied by the service")
     assert isinstance(await judge(service, ConnectAttempt("c1", "eve", b"pw")), Skipped)
     [request, *_] = service.requests
     assert (request.method, request.path) == ("POST", "/auth")
@@ -89,7 +89,7 @@ async def test_the_body_and_headers_are_as_configured(service: Loopback) -> None
     }
     answer = await judge(service, attempt, body=body, headers={"Authorization": "Bearer t0p"})
     assert isinstance(answer, Success)
-    assert answer.username is None  # the user name was sent, so it is the service that has judged it
+    assert answer.username is None  # the user name was sent, so the service verified it
     [request] = service.requests
     assert request.json == {
         "who": "id=c1;cn=sensor-7",
@@ -166,7 +166,7 @@ async def test_a_service_that_hangs_is_given_up_and_asked_again(service: Loopbac
     service.answer = lambda request: good(request) if may_answer.wait(20) else Reply(status=500)
     provider = provider_for(service, timeout=0.2, concurrency=2)
     answers = await asyncio.gather(*(provider.authenticate(ATTEMPT) for _ in range(6)))
-    # Those that waited for a slot had no more time than those that were asked for.
+    # Queueing for a slot counts towards the timeout.
     assert all(isinstance(answer, Failure) and answer.is_temporary for answer in answers)
     assert len(service.requests) <= 4
     may_answer.set()
@@ -256,5 +256,5 @@ async def test_no_answer_shows_the_password(service: Loopback) -> None:
 
 @pytest.mark.parametrize("body", [[], "text", {"a": "${user}"}, {"a": [{"b": "x${}"}]}])
 def test_a_body_must_be_an_object_with_known_placeholders(body: Any) -> None:
-    with pytest.raises(ValueError, match=r"object|there is no"):
+    with pytest.raises(ValueError, match=r"object|unknown placeholder"):
         check_body(body)

@@ -1,4 +1,4 @@
-"""JSON Web Tokens: what good ones give, and what they must say."""
+"""The JWT provider: required claims and granted permissions."""
 
 from __future__ import annotations
 
@@ -98,13 +98,13 @@ async def test_the_end_counts_the_leeway() -> None:
 
 
 def from_now(claims: dict[str, Any]) -> dict[str, Any]:
-    """Claims whose numbers are seconds from now: when a test runs, is not known when it is collected."""
+    """Treat numeric claims as seconds from now, since a test may run long after collection."""
     now = int(time.time())
     return {name: now + value if type(value) is int else value for name, value in claims.items()}
 
 
 @pytest.mark.parametrize(
-    ("claims", "demands"),
+    ("claims", "requirements"),
     [
         ({"exp": -60}, {}),
         ({"exp": None}, {}),
@@ -136,7 +136,7 @@ async def test_times_issuer_and_audience_must_fit(
 
 
 @pytest.mark.parametrize(
-    ("claims", "demands"),
+    ("claims", "requirements"),
     [
         ({"exp": -5}, {"leeway": 60.0}),
         ({"nbf": 5}, {"leeway": 60.0}),

@@ -1,4 +1,4 @@
-"""Keys at a URL, from a real server: rotation, outages, and strangers who name keys that there are not."""
+"""JWKS against a loopback server: rotation, outages and unknown key ids."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def ec_jwk(kid: str) -> dict[str, Any]:
 
 
 class Clock:
-    """Time that goes on when it is told to."""
+    """A manually advanced clock."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -287,7 +287,7 @@ def test_a_key_fits_the_algorithms_of_its_kind(jwk: dict[str, Any], algorithm: s
 def test_short_keys_are_left_out() -> None:
     short = rsa.generate_private_key(public_exponent=65537, key_size=1024)  # noqa: S505 - that is the point
     jwk = RSAAlgorithm.to_jwk(short.public_key(), as_dict=True)
-    with pytest.raises(ValueError, match="no public key"):
+    with pytest.raises(ValueError, match="no public signing key"):
         parse_key_set(json.dumps({"keys": [jwk]}).encode())
 
 

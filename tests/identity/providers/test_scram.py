@@ -1,4 +1,4 @@
-"""SCRAM against a foreign client, kafka-python's own implementation of it, and against those who play it wrong."""
+"""SCRAM against kafka-python's independent client, and against protocol violations."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ATTEMPT = ConnectAttempt("c1")
 
 
 class Stored:
-    """Credentials as the database would tell them."""
+    """A fake credentials lookup."""
 
     def __init__(self, *users: ScramCredentials) -> None:
         self.users = {user.username: user for user in users}
@@ -75,7 +75,7 @@ async def challenge_for(
     return dict(part.split("=", 1) for part in challenge.data.decode().split(","))
 
 
-# Whom it lets in ------------------------------------------------------------------------------------------------------
+# Accepted and rejected clients
 
 
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
@@ -106,13 +106,13 @@ async def test_others_fail_at_the_proof_and_all_alike(username: str, password: s
     end = await conversation.go_on(client.final_message())
     assert isinstance(end, Failure)
     assert end.reason == (
-        "scram: the proof is wrong: unknown user or wrong password (The client keys don't match.: invalid-proof)"
+        "scram: invalid proof: unknown user or wrong password (The client keys don't match.: invalid-proof)"
     )
     assert not end.is_temporary
 
 
 async def test_a_server_that_does_not_have_the_keys_cannot_prove_itself() -> None:
-    """A client sees through a server that lets everybody in."""
+    """The client detects a server that accepts any proof."""
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
     conversation = converse()
     challenge = await conversation.start(client.first_message())
@@ -143,7 +143,7 @@ async def test_a_connect_without_a_method_is_for_others() -> None:
     assert isinstance(answer, Skipped)
 
 
-# Whether a name is known ----------------------------------------------------------------------------------------------
+# User enumeration
 
 
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
@@ -153,7 +153,7 @@ async def test_the_challenge_does_not_tell_whether_a_name_is_known(method: str) 
     assert known["i"] == unknown["i"]
     for attribute in ("s", "r"):
         assert len(known[attribute]) == len(unknown[attribute])
-    # Whoever tries again, here or on another gateway, gets the same salt in both cases, but for each name its own.
+    # Known or not, each name has its own salt, stable across attempts and gateways.
     assert (await challenge_for("ann", method))["s"] == known["s"]
     assert (await challenge_for("nobody", method))["s"] == unknown["s"]
     assert (await challenge_for("nobody2", method))["s"] != unknown["s"]
@@ -173,7 +173,7 @@ async def test_challenges_are_never_the_same() -> None:
     assert all(nonce.startswith("abc") and len(nonce) > 30 for nonce in nonces)
 
 
-# Who plays it wrong ---------------------------------------------------------------------------------------------------
+# Protocol violations
 
 
 async def test_what_was_said_in_one_conversation_is_of_no_use_in_another() -> None:
@@ -260,7 +260,7 @@ async def test_whatever_follows_a_good_start_proves_nothing(final: bytes) -> Non
     assert isinstance(await conversation.go_on(final), Failure)
 
 
-# Who is who -----------------------------------------------------------------------------------------------------------
+# User name consistency
 
 
 @pytest.mark.parametrize(

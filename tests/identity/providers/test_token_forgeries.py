@@ -1,4 +1,4 @@
-"""Passwords that are no tokens, and tokens that are forged: they let nobody in."""
+"""Malformed and forged tokens are never accepted."""
 
 from __future__ import annotations
 

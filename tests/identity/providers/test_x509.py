@@ -1,4 +1,4 @@
-"""Certificates: an authority of our own, real TLS handshakes, and whom a chain names."""
+"""The X.509 provider, with a test CA and real TLS handshakes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def root() -> Issued:
 
 @pytest.fixture(scope="module")
 def fleet(root: Issued) -> Issued:
-    """An authority below the root."""
+    """An intermediate CA."""
     return root.issue("Fleet", is_authority=True)
 
 
@@ -35,7 +35,7 @@ def sensor(fleet: Issued) -> Issued:
 
 
 class Stored:
-    """Credentials as the database would tell them, and how often it was asked."""
+    """A fake credentials lookup that counts its queries."""
 
     def __init__(self, *credentials: X509Credentials) -> None:
         self.credentials = credentials
@@ -76,7 +76,7 @@ async def who(chain: Sequence[bytes], *credentials: X509Credentials) -> str:
     return answer.who if isinstance(answer, Success) else type(answer).__name__
 
 
-# Whom a chain finds ---------------------------------------------------------------------------------------------------
+# Credential matching
 
 
 async def test_the_credentials_for_a_name_say_what_the_client_may(sensor: Issued) -> None:
@@ -129,11 +129,11 @@ async def test_the_client_id_can_be_bound_to_the_certificate(sensor: Issued) -> 
         assert isinstance(answer, expected)
 
 
-# Chains that are none -------------------------------------------------------------------------------------------------
+# Invalid chains
 
 
 async def test_certificates_that_a_client_adds_to_its_own_name_nobody(sensor: Issued) -> None:
-    """If the unverified chain were given by mistake: a stranger's authority with a name of ours is not believed."""
+    """Even in an unverified chain, a foreign CA cannot impersonate ours by name."""
     namesake = make_root("Fleet")
     for chain in (
         (sensor.der, namesake.der),
@@ -165,7 +165,7 @@ def test_a_chain_is_not_endless(root: Issued) -> None:
         names_along([root.der] * 11)
 
 
-# What is kept of the database -----------------------------------------------------------------------------------------
+# Caching
 
 
 async def test_credentials_are_read_again_when_some_have_changed(sensor: Issued) -> None:
@@ -188,7 +188,7 @@ async def test_without_the_database_nobody_is_let_in(sensor: Issued) -> None:
     assert answer.is_temporary
 
 
-# Over TLS -------------------------------------------------------------------------------------------------------------
+# Over TLS
 
 
 def _verified(server_end: ssl.SSLObject) -> tuple[bytes, ...]:
@@ -231,7 +231,7 @@ async def test_a_certificate_that_tls_has_verified_finds_its_credentials(
     for common_name in (
         "sensor-7",
         "Fleet",
-    ):  # its authority, which older Pythons tell by the issuer's name only
+    ):  # its CA, which older Python versions expose only as the issuer name
         answer = await X509Provider(Stored(exact(common_name))).authenticate(
             ConnectAttempt("c1", certificates=chain)
         )

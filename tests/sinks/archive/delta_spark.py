@@ -22,17 +22,17 @@ _VACUUM = "vacuum"
 
 
 class BelatedArchive(DeltaArchive):
-    """A second writer, which has looked where the archive stands just before the first one's commit."""
+    """A second writer that read the offsets just before the first writer's commit."""
 
     stood: Mapping[int, int] | None = None
 
     def positions(self) -> dict[int, int]:
-        """Once where it stood, then where it stands."""
+        """Stale offsets on the first call, current ones afterwards."""
         stood, self.stood = self.stood, None
         return self.positions_now() if stood is None else dict(stood)
 
     def positions_now(self) -> dict[int, int]:
-        """Where it stands."""
+        """The current offsets."""
         return super().positions()
 
 
@@ -44,7 +44,7 @@ def received(replay: Replay) -> list[tuple[int, int]]:
 
 
 def write_twice(spark: SparkSession, place: str) -> tuple[int, bool]:
-    """Two write from the same place; how many rows the archive has more of it, and whether the second was told so."""
+    """Race two writers from the same offsets; returns the rows added and whether the second detected the conflict."""
     first = DeltaArchive(spark, place, CompactionSettings())
     second = BelatedArchive(spark, place, CompactionSettings())
 
@@ -63,7 +63,7 @@ def write_twice(spark: SparkSession, place: str) -> tuple[int, bool]:
 
 
 def vacuum_tasks(spark: SparkSession, place: str) -> int:
-    """Of how many tasks the largest stage of compacting and cleaning is."""
+    """The task count of the largest compaction or cleanup stage."""
     context = spark.sparkContext
     context.setJobGroup(_VACUUM, "")
     DeltaArchive(spark, place, CompactionSettings()).compact()

@@ -1,4 +1,4 @@
-"""The archive on a real Kafka: each message once, in its hour, whatever dies, and whoever reads meanwhile."""
+"""The Parquet archive on a real Kafka: exactly-once and hourly partitioning, with crashes and concurrent readers."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_each_message_once_in_its_hour(spark: SparkSession, publishes: Publishes
     headers = [(header.key, bytes(header.value)) for header in row.headers]
     assert publish_record.decode(bytes(row.key), bytes(row.value), headers).client_id == "publisher"
     assert int(row.timestamp.timestamp() * 1_000) == FIRST_MS
-    # Who does not know of commits sees the same.
+    # A reader that ignores the commit log sees the same rows.
     assert rows(ds.dataset(place, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
@@ -188,7 +188,7 @@ def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
         if all(positions.get(str(partition), 0) >= end for partition, end in ends):
             return
         assert time.monotonic() < until, positions
-        time.sleep(0.05)  # a folder tells nobody when it has changed
+        time.sleep(0.05)  # no change notification, so poll
 
 
 @pytest.mark.timeout(400)

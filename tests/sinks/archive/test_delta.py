@@ -1,4 +1,4 @@
-"""The archive as a table of Delta Lake: each message once, whatever dies, also while files are put together."""
+"""The Delta archive: exactly-once across crashes and compaction."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Table:
         return sorted(found)
 
     def compactions(self) -> int:
-        """How often files were put together."""
+        """The number of compactions."""
         return self.operations().count("OPTIMIZE")
 
     def operations(self) -> list[str]:
@@ -83,7 +83,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
     until = time.monotonic() + PATIENCE
     while not holds():
         assert time.monotonic() < until
-        time.sleep(0.05)  # a folder tells nobody when it has changed
+        time.sleep(0.05)  # no change notification, so poll
 
 
 @pytest.mark.timeout(1_200)
@@ -119,7 +119,7 @@ def test_kill_loses_nothing_and_doubles_nothing(publishes: Publishes, tmp_path: 
 
 
 def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
-    """A replay reads it; of two who write from one place one does; and cleaning up is no business of many tasks."""
+    """Check that replay works, that one of two racing writers wins, and that cleanup uses few tasks."""
     script = Path(__file__).with_name("delta_spark.py")
     arguments = [publishes.bootstrap, publishes.topics.prefix, str(place)]
     done = subprocess.run(

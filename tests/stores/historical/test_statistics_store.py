@@ -38,7 +38,7 @@ def test_points_of_steps(store: StatisticsStore) -> None:
     assert store.points("publishes", 1_000, 5_000, 1_000, "gw1") == [
         Point("gw1", 1_000, 9, 6),
         Point("gw1", 2_000, 10, 1),
-        Point("gw1", 4_000, 4, 4),  # it was started anew: counted from 0
+        Point("gw1", 4_000, 4, 4),  # the gateway restarted, resetting its counter
     ]
     assert store.points("publishes", 0, 10_000, 10_000) == [Point("gw1", 0, 4, 11)]
     assert store.points("none", 0, 10_000, 1_000) == []
