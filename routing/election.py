@@ -23,6 +23,11 @@ GRACE_TICKS = 40
 """Replaces `SILENT_TICKS` after a disturbance, since clients find a new partition leader seconds apart."""
 STEADY_TICKS = 80
 """Until this long after a disturbance, a stuck or failed query is blamed on Kafka."""
+CONTEST_TICKS = 120
+"""How long a successor may take to catch up beside a predecessor that has returned. It must not withdraw at once: the
+predecessor may be about to stop at a fence."""
+CAUTIOUS_TICKS = 1_200
+"""Each such contest doubles the tolerated silence for this long, so that repeated short stalls cause no flapping."""
 
 
 @dataclass
@@ -41,7 +46,11 @@ class Election:
         self._term = None if is_contested else 0
         self._peers: dict[str, _Peer] = {}
         self._ticks, self._steady_ticks = 0, STEADY_TICKS
+        self._contest_ticks = self._cautious_until = 0
+        self._patience = SILENT_TICKS
+        self._is_unfit = False
         self.ticked_at: float | None = None
+        self.is_contested = is_contested
         self.has_met_peer = False
         self.is_caught_up = False
         """Set by the supervisor while its query routes current messages."""
@@ -69,7 +78,7 @@ class Election:
 
     def heartbeat(self) -> Heartbeat:
         """What this router announces now."""
-        if self.is_leaving or ((self.is_failing or self.is_stuck) and self._steady_ticks >= STEADY_TICKS):
+        if self.is_leaving or self._is_unfit:
             state = YIELDING
         elif self.is_won:
             state = ROUTING if self.is_caught_up else STARTING
@@ -81,11 +90,12 @@ class Election:
         """Apply the next heartbeat of the log; `now` is monotonic."""
         if heartbeat.boot == self._boot:
             self._tick(now)
+            self._note_contest()
             self._decide(offset)
             return
         known = self._peers.get(heartbeat.boot)
         # A grace period shrinks gradually: a single heartbeat may be an old one that was held up.
-        patience = max(SILENT_TICKS, known.patience - SILENT_TICKS if known else 0)
+        patience = max(self._patience, known.patience - SILENT_TICKS if known else 0)
         self._peers = self._peers | {heartbeat.boot: _Peer(heartbeat, patience)}  # other threads iterate
         self.has_met_peer = True
 
@@ -94,25 +104,35 @@ class Election:
         self.ticked_at = now
         self._ticks += 1
         self._steady_ticks = 0 if is_late else self._steady_ticks + 1
+        self._is_unfit = (self.is_failing or self.is_stuck) and self._steady_ticks >= STEADY_TICKS
         for peer in self._peers.values():
             peer.silence += 1
             peer.patience = GRACE_TICKS if is_late else peer.patience
         self._peers = {boot: peer for boot, peer in self._peers.items() if peer.silence < peer.patience}
+
+    def _note_contest(self) -> None:
+        states = {self.heartbeat().state, *(peer.heartbeat.state for peer in self._peers.values())}
+        self._contest_ticks = self._contest_ticks + 1 if {STARTING, ROUTING} <= states else 0
+        if self._contest_ticks == 3:  # an ordinary change of roles can look like one for a tick or two
+            self._patience = min(GRACE_TICKS, 2 * self._patience)
+            self._cautious_until = self._ticks + CAUTIOUS_TICKS
+        elif self._ticks >= self._cautious_until:
+            self._patience = SILENT_TICKS
 
     def _decide(self, offset: int) -> None:
         own = self.heartbeat()
         if own.state == STANDBY:
             if self._ticks >= SILENT_TICKS and not self.is_lost:
                 self._term = offset
-        elif any(_supersedes(peer.heartbeat, own) for peer in self._peers.values()):
+        elif any(self._supersedes(peer.heartbeat, own) for peer in self._peers.values()):
             self._term = None
 
     def _has_peer(self, *states: str) -> bool:
         return any(peer.heartbeat.state in states for peer in self._peers.values())
 
-
-def _supersedes(other: Heartbeat, own: Heartbeat) -> bool:
-    """A router that has caught up beats one that has not. Between equals, the later term wins."""
-    if other.state == own.state != YIELDING:
-        return (other.term or 0) > (own.term or 0)
-    return other.state == ROUTING
+    def _supersedes(self, other: Heartbeat, own: Heartbeat) -> bool:
+        is_later = (other.term or 0) > (own.term or 0)
+        if other.state == STARTING:
+            return is_later and own.state == STARTING
+        has_failed = own.state == YIELDING or (own.state == STARTING and self._contest_ticks >= CONTEST_TICKS)
+        return other.state == ROUTING and (is_later or has_failed)

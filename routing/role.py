@@ -42,6 +42,7 @@ class Role:
     """Called with True when the router is active and has caught up, and with False when it stands by."""
     stopping: threading.Event = field(default_factory=threading.Event)
     _warm_at: float = math.inf
+    """When the warm-up ends; 0 once a query has caught up."""
     _leave_at: float = math.inf
     _announced: bool | None = None
 
@@ -80,6 +81,8 @@ class Role:
 
     def stand_by(self, keep_warm: Callable[[], None]) -> None:
         """Wait until this router is elected or stopped."""
+        if self._warm_at:  # no query has caught up, so it is unknown whether Spark can run a task
+            keep_warm()
         _log.info("Another router is active; standing by")
         self.chronicle.enter(STANDBY)
         self._announce(False)

@@ -66,10 +66,10 @@ class RouterLog:
             CheckpointError: The record is invalid.
         """
         start, end = self._log.bounds(POSITIONS)
-        blocks = self._log.tail(POSITIONS, max(start, end - 1), end)
-        values = [value for block in blocks for _, value in block.values() if value is not None]
+        # A new client: one that has read another topic can take a second to start fetching this one.
+        values = [record.value() for record in self._log.records(POSITIONS, max(start, end - 1), end)]
         try:
-            return Position.decode(values[0]) if values else None
+            return Position.decode(values[0]) if values and values[0] is not None else None
         except RecordError as error:
             raise CheckpointError(
                 f"the last record of {self._log.topic} partition {POSITIONS} is invalid ({error}): append a copy of "

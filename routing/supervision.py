@@ -228,20 +228,23 @@ class Supervisor:
 
     def _follow_role(self, query: StreamingQuery) -> None:
         election = self.election
+        self.role.follow()
         if not election.is_caught_up and query.status["isTriggerActive"]:
             if election.is_won:
+                self.chronicle.enter(RUNNING)
                 self._announce_start()
-            if election.has_met_peer:
+            if election.is_contested:
                 with self._passage(self.plan, lambda: self._is_interrupted(query)) as passage:
                     election.is_caught_up = passage.is_live(self.plan.generation.number, SECONDS_TO_PASS)
             else:
-                election.is_caught_up = election.is_won  # no other router waits for the evidence
+                election.is_caught_up = True  # no other router waits for the evidence
         self.role.follow()
 
     def _save_progress(self, query: StreamingQuery) -> None:
         began_at, proven = time.monotonic(), None
+        is_useful = self.election.has_successor and self.election.is_caught_up
         with contextlib.suppress(RouteTableError):  # the stored position stays valid
-            if self.rollover_seconds and self.election.has_successor and began_at >= self._proof_at:
+            if self.rollover_seconds and is_useful and began_at >= self._proof_at:
                 if self._planner.unsaved_records(self.plan) >= PROOF_RECORDS:
                     proven = self._prove(query)
                 rest = PROOF_REST_FACTOR * (time.monotonic() - began_at) if proven else 0.0

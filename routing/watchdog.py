@@ -94,7 +94,7 @@ class Watchdog:
         is_hung = self.routing is None and (lingers or self._awaits_jvm())
         self._hung_checks = self._hung_checks + 1 if is_hung else 0
         if self._hung_checks >= HUNG_CHECKS:
-            self._give_up("its Spark JVM does not respond. Check the driver's memory.")
+            self._give_up("Spark does not respond. Check the driver's memory, executors and task slots.")
 
     def _check_routing(self) -> None:
         plan = self._supervisor.plan

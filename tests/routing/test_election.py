@@ -4,7 +4,15 @@ import itertools
 
 import pytest
 
-from routing.election import GRACE_TICKS, SILENT_TICKS, STEADY_TICKS, TICK_SECONDS, Election
+from routing.election import (
+    CAUTIOUS_TICKS,
+    CONTEST_TICKS,
+    GRACE_TICKS,
+    SILENT_TICKS,
+    STEADY_TICKS,
+    TICK_SECONDS,
+    Election,
+)
 
 
 class Log:
@@ -38,24 +46,37 @@ def test_one_of_simultaneous_claims_wins(caught_up):
     log, routers = Log(), [Election() for _ in caught_up]
     for router, is_caught_up in zip(routers, caught_up, strict=True):
         router.is_caught_up = is_caught_up
-    result = log.run(SILENT_TICKS + 2, *routers)
+    result = log.run(SILENT_TICKS + CONTEST_TICKS + 2, *routers)
     assert sum(result) == 1
     assert log.run(100, *routers) == result
 
 
-@pytest.mark.parametrize("has_caught_up", [False, True])
-def test_a_router_that_resumes_steps_down_if_its_successor_has_caught_up(pair, has_caught_up):
+@pytest.mark.parametrize("event", ["successor catches up", "predecessor is fenced", None])
+def test_a_router_that_resumes_steps_down_unless_its_successor_never_catches_up(pair, event):
     log, active, standby = pair
     assert log.run(SILENT_TICKS, standby) == [True]
-    standby.is_caught_up = has_caught_up
-    assert log.run(2, active, standby) == [not has_caught_up, has_caught_up]
+    assert log.run(CONTEST_TICKS // 2, active, standby) == [True, True]
+    standby.is_caught_up = event == "successor catches up"
+    active.is_caught_up = event != "predecessor is fenced"
+    assert log.run(CONTEST_TICKS, active, standby) == [not event, bool(event)]
+
+
+def test_a_wrong_suspicion_is_not_repeated_for_a_while(pair):
+    log, first, second = pair
+    log.run(SILENT_TICKS, second)
+    log.run(5, first, second)
+    second.is_caught_up = True
+    assert log.run(100, first, second) == [False, True]
+    assert log.run(SILENT_TICKS + 2, first) == [False]
+    log.run(CAUTIOUS_TICKS, first, second)
+    assert log.run(SILENT_TICKS, first) == [True]
 
 
 @pytest.mark.parametrize("reason", ["is_leaving", "is_failing", "is_stuck"])
 def test_a_yielding_router_stays_active_until_its_successor_has_caught_up(pair, reason):
     log, active, standby = pair
     setattr(active, reason, True)
-    assert log.run(1, active, standby) == log.run(100, active, standby) == [True, True]
+    assert log.run(2, active, standby) == log.run(100, active, standby) == [True, True]
     standby.is_caught_up = True
     assert log.run(2, active, standby) == [False, True]
 

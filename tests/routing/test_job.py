@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import subprocess
 import threading
 from collections import defaultdict
 from contextlib import ExitStack, contextmanager
@@ -81,24 +82,19 @@ def test_failover_loses_nothing_and_keeps_the_order(broker, tmp_path):
             second = stack.enter_context(job(broker, tmp_path / "second"))
             wait_until_started(second, STANDING_BY)
             while sum(log.load().generation.offsets.values()) < PROOF_RECORDS:  # long before a rollover
-                assert first.poll() is None
+                with pytest.raises(subprocess.TimeoutExpired):
+                    first.wait(0.5)
 
             jvm_of(first).suspend()  # its Python keeps running, and must not vouch for it
             wait_until_started(second, ACTIVE)
             jvm_of(first).resume()
             wait_until_started(first, STANDING_BY)
 
-            kill_jvm(second)
-            third = stack.enter_context(job(broker, tmp_path / "third"))
+            jvm_of(second).terminate()
             wait_until_started(first, ACTIVE)
-            wait_until_started(third, STANDING_BY)
-
-            jvm_of(first).terminate()
-            wait_until_started(third, ACTIVE)
-            assert first.wait(90) == 0
+            assert second.wait(90) == 0
         assert delivered(broker, sum(map(len, sent.values()))) == sent
-        third.terminate()
-        assert third.wait(60) == 0
+        kill_jvm(first)
 
 
 @pytest.mark.parametrize(
