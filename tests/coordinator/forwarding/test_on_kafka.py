@@ -9,11 +9,16 @@ import pytest
 from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionBatch, Position, Repeats
 from coordinator.forwarding import writer
+from edge.mqtt.properties import Properties
 from kafkaio.clients import new_admin, new_producer
 from kafkaio.errors import OffsetsRewoundError
 from stores import open_store
+from tests.coordinator.sessions.test_fencing_on_kafka import HoldingRelay, InspectedSocket
+from tests.edge.gateway.delivery.applications.test_on_kafka import Application
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
 from tests.edge.gateway.delivery.devices.client import message_headers
+from tests.live.peers import eventually
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.live
 
@@ -57,3 +62,38 @@ async def test_a_store_that_is_ahead_of_the_log_is_rejected(start, tmp_path):
         store.write(0, PartitionBatch(None, Position(3, Repeats().to_json()), {}))
     with pytest.raises(OffsetsRewoundError, match="empty the store"):
         await start("gw1", persistence_store=url)
+
+
+@pytest.fixture
+def relay(cluster, monkeypatch):
+    monkeypatch.setattr("bench.relay._ClientSocket", InspectedSocket)
+    with HoldingRelay(cluster.kafka) as holding:
+        yield holding
+
+
+@pytest.mark.system
+async def test_a_cut_off_gateway_drops_nothing_for_a_client_that_has_moved(
+    relay, cluster, start, monkeypatch
+):
+    monkeypatch.setattr("coordinator.sessions.membership.RECOVERY", 0)
+    (_, healthy), (_, cut_off) = await asyncio.gather(start("gw1"), start("gw2", kafka=relay.bootstrap))
+    producer = new_producer(cluster.kafka)
+
+    def route(number):
+        headers = message_headers((0, 1_000_000 + number))
+        producer.produce(cluster.topics.persisted, b"%500d" % number, "c", headers=headers)
+        assert not producer.flush(60)
+
+    small = Properties(session_expiry_interval=3600, maximum_packet_size=200)
+    async with raw_connection(cut_off, 5, "c", properties=small) as first:
+        await Application(first).subscribe()
+        relay.marker = b"acked"
+        route(1)
+        await eventually(relay.holds.is_set, "the drop of the oversize message")
+        async with session(healthy, "c") as moved:
+            await moved.leave()
+        relay.resume()
+        await first.until_end()
+    async with session(cut_off, "c") as back:
+        route(2)
+        assert await back.take(1) == [1]
