@@ -1,4 +1,4 @@
-"""A real edge process on a real Kafka, killed while it acknowledges and forwards."""
+"""A spooling edge on a real Kafka: killed while it acknowledges and forwards, or out of room."""
 
 import asyncio
 import signal
@@ -14,6 +14,7 @@ from edge.mqtt.packets import Connect, Publish, PubRel
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.link.test_on_kafka import published
+from tests.live.peers import Peer, eventually, within
 
 pytestmark = [pytest.mark.live, pytest.mark.system]
 
@@ -88,3 +89,21 @@ async def test_qos_2_arrives_once_and_in_order_through_kills_online_and_offline(
             await publish_and_kill()
             assert await forwarded() == [str(number) for number in range(1, 1_001)]
         await asyncio.to_thread(supervisor.stop)
+
+
+async def test_a_full_edge_answers_pings_and_recovers(cluster, start, tmp_path):
+    await start("coordinator", role="coordinator")
+    with KafkaRelay(cluster.kafka) as relay:
+        edge, address = await start(
+            "edge", role="edge", kafka=relay.bootstrap, spool=tmp_path, spool_max_bytes=1 << 20
+        )
+        peer, payloads = await Peer.connect(address), [str(number).ljust(50_000) for number in range(25)]
+        with relay.stalled():
+            results = [peer.client.publish("t", payload.encode(), 1) for payload in payloads]
+            await eventually(edge.spool.indicators.components["spool"], "the limit")
+            await within(peer.client.ping())
+            assert sum(one.done() for one in results) == 20
+        assert await within(asyncio.gather(*results)) == [0] * 25
+        await within(edge.spool.forwarded())
+        assert await published(cluster, "t") == payloads
+        await edge.stop()
