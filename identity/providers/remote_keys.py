@@ -166,7 +166,7 @@ def parse_key_set(body: bytes) -> tuple[PublicKey, ...]:
     Skips symmetric (`oct`) keys, which anyone could fetch, as well as encryption keys, unknown types and weak RSA keys.
     """
     try:
-        entries = json.loads(body)["keys"]
+        entries = list(json.loads(body)["keys"])
     except (ValueError, RecursionError, TypeError, KeyError):
         raise ValueError("the response is not a JSON Web Key Set") from None
     keys = tuple(key for entry in entries if (key := _public_key(entry)) is not None)

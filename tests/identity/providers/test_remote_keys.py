@@ -294,3 +294,9 @@ def test_short_keys_are_left_out() -> None:
 def test_keys_for_encryption_are_left_out() -> None:
     keys = parse_key_set(json.dumps({"keys": [rsa_jwk("enc", use="enc"), ec_jwk("sig")]}).encode())
     assert [key.kid for key in keys] == ["sig"]
+
+
+@pytest.mark.parametrize("body", [b'{"keys":null}', b'{"keys":1}'])
+def test_keys_that_are_no_list_are_rejected(body):
+    with pytest.raises(ValueError, match="not a JSON Web Key Set"):
+        parse_key_set(body)
