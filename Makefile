@@ -1,4 +1,4 @@
-# SluiceMQ. `make help` lists what there is; everything sets itself up on first use.
+# SluiceMQ. `make help` lists the targets; each installs what it needs on first use.
 VENV ?= .venv
 BIN := $(VENV)/bin
 PYTHON ?=
@@ -13,12 +13,12 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 .PHONY: help venv check audit format test test-system conformance screenshots demo bench chaos up cluster notebooks clean
 
-help: ## List what make can do
+help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(INSTALLED) $(JARS) ## Set up .venv, the Python packages and the Kafka jars
 
-check: $(INSTALLED) ## Format, lint, types, layers, holes: what CI checks before the tests
+check: $(INSTALLED) ## Check formatting, lint, types, layers and security, as CI does
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
 	$(BIN)/mypy
@@ -27,10 +27,10 @@ check: $(INSTALLED) ## Format, lint, types, layers, holes: what CI checks before
 	$(BIN)/python -m pip check
 	$(BIN)/python -m pytest --quiet tests/house
 
-audit: $(INSTALLED) ## Ask a service on the network for known holes in what is installed
+audit: $(INSTALLED) ## Check installed packages for known vulnerabilities (needs the network)
 	$(BIN)/pip-audit --local --skip-editable --progress-spinner off
 
-format: $(INSTALLED) ## Format the code and repair what the linter can
+format: $(INSTALLED) ## Format the code and apply lint fixes
 	$(BIN)/ruff format
 	$(BIN)/ruff check --fix
 
@@ -40,43 +40,43 @@ test: $(INSTALLED) $(JARS) ## Unit, property and Spark tests, and live tests on 
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, notebook and packaging tests
 	$(BIN)/python -m pytest -n $(SYSTEM_WORKERS) -m system $(PYTEST_ARGS)
 
-conformance: $(INSTALLED) ## Write docs/conformance.md: each statement of MQTT and the tests that show it
+conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement and its tests
 	$(BIN)/python -m pytest tests/conformance --write-conformance
 
-screenshots: $(INSTALLED) ## Take the pictures of the web console that docs/console.md shows
+screenshots: $(INSTALLED) ## Update the web console screenshots in docs/console.md
 	$(BIN)/python -m pytest tests/admin/console/test_pictures.py --write-screenshots docs/console
 
 demo: $(INSTALLED) $(JARS) ## Replay a real data set through two gateways and check every delivery
 	@$(BIN)/sluicemq demo
 
-bench: $(INSTALLED) $(JARS) ## Measure, each figure beside its peer: table, JSON and plots
+bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JSON and plots
 	$(BIN)/python -m bench $(BENCH_ARGS)
 
 chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
 	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
 
-up: $(INSTALLED) $(JARS) ## Keep a whole stack running on ./data (Ctrl-C stops it)
+up: $(INSTALLED) $(JARS) ## Run a full stack on ./data (Ctrl-C stops it)
 	@$(BIN)/sluicemq up --data data
 
-cluster: $(INSTALLED) $(JARS) ## The same with the router and the sink on a Spark cluster: a master and two workers
+cluster: $(INSTALLED) $(JARS) ## Like up, with the router and sinks on a two-worker Spark cluster
 	@$(BIN)/sluicemq up --data data-cluster --spark-workers 2
 
 notebooks: $(INSTALLED) $(JARS) ## Open the notebooks in Jupyter, on a stack of their own (data-notebooks)
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[notebooks]'
 	@$(BIN)/sluicemq notebooks
 
-clean: ## Remove what the targets above made; the shared cache of jars stays
+clean: ## Remove .venv, build output and caches, except the shared jar cache
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-# A Python that is new enough, tried by name; PYTHON=... names another. Java is checked before anything is downloaded.
+# Use PYTHON, or the first recent enough Python on PATH. Java is checked before anything is downloaded.
 $(BIN)/python:
 	@found=; for python in "$(PYTHON)" python3.13 python3.12 python3.11 python3 python; do \
 	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; \
 	  then found="$$python"; break; fi; done; \
 	if [ -z "$$found" ]; then echo "There is no Python 3.11 or newer on PATH: install one (Debian: apt-get install python3 python3-venv), or name it with make PYTHON=/path/to/python." >&2; exit 1; fi; \
 	"$$found" -m admin.stack.java || exit 1; \
-	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot make a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
+	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
 
 $(INSTALLED): setup.cfg pyproject.toml | $(BIN)/python
 	@for try in 1 2 3; do \

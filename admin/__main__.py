@@ -1,4 +1,4 @@
-"""`python -m admin` is the `sluicemq` command, for where its script is not on PATH."""
+"""`python -m admin` runs the `sluicemq` command when its script is not on PATH."""
 
 from admin.cli.main import main
 

@@ -1,12 +1,12 @@
-"""What goes wrong for a user of the `sluicemq` command.
+"""Errors that the `sluicemq` command shows to its user.
 
     AdminError                 one sentence, exit status 1
-    ├── UsageError             an option or a setting is wrong: exit status 2
-    ├── PartError              a part of the stack did not start
-    ├── KafkaUnavailableError  Kafka does not answer, or could not do what it was asked for
-    └── NotConfiguredError     it was not told where something is
+    ├── UsageError             an option or setting is invalid: exit status 2
+    ├── PartError              a component of the stack did not start
+    ├── KafkaUnavailableError  Kafka is unreachable or could not complete a request
+    └── NotConfiguredError     a required setting is missing
 
-This module must never import anything but the standard library.
+This module must import only the standard library.
 """
 
 from __future__ import annotations
@@ -16,31 +16,31 @@ from collections.abc import Callable
 
 
 class AdminError(Exception):
-    """Something that the user can change. The message is one sentence that says what to change."""
+    """An error that the user can fix. The message states the failure, then the remedy."""
 
     exit_status = 1
 
 
 class UsageError(AdminError):
-    """A wrong option or setting, found before anything was started."""
+    """An invalid option or setting, detected before anything starts."""
 
     exit_status = 2
 
 
 class PartError(AdminError):
-    """A part of the embedded stack stopped, or did not get ready in time."""
+    """A component of the embedded stack exited or timed out while starting."""
 
 
 class KafkaUnavailableError(AdminError):
-    """Kafka does not answer, or could not do what it was asked for; trying again later is right."""
+    """Kafka is unreachable or could not complete a request; retry later."""
 
 
 class NotConfiguredError(AdminError):
-    """What was asked for needs a setting that was not given; the message names it."""
+    """The request needs a setting that is missing; the message names it."""
 
 
 def exit_status_of(act: Callable[[], object]) -> int:
-    """Do something as a program of its own: the exit status, and where it is not 0 the sentence on standard error."""
+    """Run `act` as a program: print any AdminError to stderr and return the exit status."""
     try:
         act()
     except AdminError as error:

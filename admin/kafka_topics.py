@@ -1,4 +1,4 @@
-"""Create and check Kafka topics on a running cluster, as contracts.kafka_topics says that they must be."""
+"""Creates and checks the Kafka topics specified in contracts.kafka_topics."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Difference:
 
 
 class TopicAdministration:
-    """One connection to a cluster's administration."""
+    """Topic operations on one Kafka admin connection."""
 
     def __init__(self, admin: TopicAdmin, overrides: TopicOverrides) -> None:
         self.admin = admin
@@ -67,11 +67,11 @@ class TopicAdministration:
 
     @admin_errors()
     def existing(self, names: Iterable[str] | None = None, prefix: str = "") -> list[KafkaTopic]:
-        """Return the topics that exist, with the settings that differ from the cluster's defaults, by name.
+        """Return the existing topics, sorted by name, with their topic-level settings.
 
         Args:
-            names: Only these; a name that does not exist is left out.
-            prefix: Only topics whose names begin so.
+            names: Only these topics; missing ones are skipped.
+            prefix: Only topics whose names start with this.
         """
         found = self.admin.describe(self.admin.names(prefix) if names is None else set(names))
         return [state.topic for state in found.values() if state.name.startswith(prefix)]
@@ -122,14 +122,14 @@ class TopicAdministration:
         return bool(self.admin.delete([name]))
 
     def differences(self, topics: Sequence[KafkaTopic]) -> list[Difference]:
-        """Compare what exists with what must exist; an empty list says that all is well."""
+        """Compare the existing topics with their specifications."""
         existing = {topic.name: topic for topic in self.existing(topic.name for topic in topics)}
         wanted = map(self.overrides.apply, topics)
         return [difference for topic in wanted for difference in compare(topic, existing.get(topic.name))]
 
 
 def compare(wanted: KafkaTopic, found: KafkaTopic | None) -> Iterator[Difference]:
-    """What is not as it must be about a topic; None: it is missing."""
+    """Yield a topic's differences from its specification; `found` is None if it is missing."""
     if found is None:
         yield Difference(wanted.name, "topic", "exists", "missing")
         return
@@ -137,8 +137,8 @@ def compare(wanted: KafkaTopic, found: KafkaTopic | None) -> Iterator[Difference
         yield Difference(wanted.name, "partitions", str(wanted.partitions), str(found.partitions))
     for setting, value in wanted.config.items():
         if found.config.get(setting) != value:
-            # A topic that was made by other means may have the right value from the cluster's defaults, but a default
-            # can change under it; what routing relies on must stand at the topic.
+            # A matching cluster default is not enough, because defaults can change. The settings that routing
+            # relies on must be set on the topic.
             yield Difference(wanted.name, setting, value, found.config.get(setting, "the cluster's default"))
 
 
@@ -146,10 +146,10 @@ def compare(wanted: KafkaTopic, found: KafkaTopic | None) -> Iterator[Difference
 def topic_administration(
     kafka: Kafka, overrides: TopicOverrides | None = None, seconds: float = SECONDS_TO_ANSWER
 ) -> Iterator[TopicAdministration]:
-    """Connect within `seconds`, for the length of the block; `overrides` defaults to `SLUICEMQ_TOPIC_CONFIG`.
+    """Connect within `seconds`, and close after the block; `overrides` defaults to `SLUICEMQ_TOPIC_CONFIG`.
 
     Raises:
-        KafkaUnavailableError: Kafka does not answer, or stopped answering.
+        KafkaUnavailableError: Kafka is or becomes unreachable.
         AdminError: Kafka rejected a request.
     """
     with admin_errors(), closing(TopicAdmin(kafka, seconds)) as admin:

@@ -1,7 +1,7 @@
-"""What APPLICATIONs share, as Kafka has it and as the database of identity does: compared, and brought into agreement.
+"""Keeps the shared-subscription topics of APPLICATIONs consistent between Kafka and the identity database.
 
-A Kafka topic counts where there is one: gateways serve from it, and its partitions can't become fewer. The database
-says what there is to be, and which filter a name that is a hash stands for.
+An existing Kafka topic is authoritative: it is in use, and its partition count cannot shrink. The database records
+which topics should exist, and the filter behind each hashed topic name.
 """
 
 from __future__ import annotations
@@ -18,31 +18,31 @@ from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properti
 from contracts.shared_record import is_group
 from contracts.topics import canonical_filter, validate_filter
 
-if TYPE_CHECKING:  # its libraries are loaded with the database, if there is one
+if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 
 
 @dataclass(frozen=True)
 class ShareEntity:
-    """One entity, in either of the two or in both."""
+    """A shared-subscription topic in Kafka, the database or both."""
 
     topic: str
     """The Kafka topic's name."""
     filter: str | None
-    """None where the name is a hash, and the database does not say of which filter."""
+    """None if the topic name is a hash and the database does not have the filter."""
     in_kafka: int | None
-    """Partitions of the Kafka topic; None: there is none."""
+    """Partition count in Kafka; None if the topic is missing."""
     in_database: int | None
-    """Partitions that the database says; None: it does not know the filter."""
+    """Partition count in the database; None if the filter is missing."""
 
     @property
     def partitions(self) -> int:
-        """Those that there are, or are to be."""
+        """The actual partition count, or else the intended one."""
         return self.in_kafka or self.in_database or 0
 
     @property
     def difference(self) -> str:
-        """What keeps the two from agreeing, for people to read; empty where they do."""
+        """A description of the mismatch between Kafka and the database; empty if there is none."""
         if self.in_kafka is None:
             return "no Kafka topic"
         if self.in_database is None:
@@ -53,12 +53,12 @@ class ShareEntity:
 def compare(
     names: KafkaTopics, topics: Iterable[KafkaTopic], stored: Iterable[SharedSubscription]
 ) -> list[ShareEntity]:
-    """All entities that either has, by the Kafka topic's name.
+    """Merge the topics in Kafka with those in the database, sorted by topic name.
 
     Args:
-        names: Of the cluster.
-        topics: Those Kafka topics whose names begin with `application_share_prefix`.
-        stored: What the database has.
+        names: The cluster's topic names.
+        topics: The Kafka topics whose names start with `application_share_prefix`.
+        stored: The database's records.
     """
     start = names.application_share_prefix
     in_kafka = {topic.name: topic.partitions for topic in topics}
@@ -77,13 +77,13 @@ DEFAULT_PARTITIONS = 4
 def entity_topic(
     names: KafkaTopics, filter: str, partitions: int = DEFAULT_PARTITIONS, properties: str = ""
 ) -> KafkaTopic:
-    """The Kafka topic of an entity, as it is to be made; `properties` are as `ShareEntities` has them.
+    """The specification of a filter's Kafka topic; `properties` is `name:value;name:value`.
 
     Raises:
-        AdminError: The filter or a property cannot be.
+        AdminError: The filter or a property is invalid.
     """
     if is_group(canonical_filter(filter)):
-        raise AdminError(f"{filter} names a group: give the filter alone, all groups share what is made.")
+        raise AdminError(f"{filter} includes a share group: give only the filter; all groups use its topic.")
     try:
         validate_filter(filter)
         settings = parse_topic_properties(properties)
@@ -94,62 +94,62 @@ def entity_topic(
 
 @dataclass(frozen=True)
 class Mended:
-    """What was done to bring the two into agreement."""
+    """The result of reconciling Kafka and the database."""
 
     made: list[str]
-    """Filters whose Kafka topic was made."""
+    """Filters whose Kafka topic was created."""
     stored: list[str]
-    """Filters that the database has learned, or learned anew."""
+    """Filters added to or updated in the database."""
     unknown: list[str]
-    """Kafka topics whose filter nobody knows, as the name is a hash of it."""
+    """Kafka topics with a hashed name whose filter is unknown."""
 
 
 @dataclass(frozen=True)
 class ShareEntities:
-    """Makes, lists and removes entities, in Kafka and in the database."""
+    """Creates, lists and deletes shared-subscription topics in Kafka and the database."""
 
     administration: TopicAdministration
     names: KafkaTopics
     stored: SharedSubscriptions | None = None
-    """The database's; None: there is no database."""
+    """None if no database is configured."""
     replication_factor: int = AUTOMATIC
     properties: str = ""
-    """Settings of Kafka topics that are made, `name:value;name:value`."""
-    tell: Callable[[str], None] = field(default=lambda _: None)
-    """Hears in a line what was done."""
+    """Settings of new Kafka topics, `name:value;name:value`."""
+    report: Callable[[str], None] = field(default=lambda _: None)
+    """Called with each line of progress."""
 
     def list(self) -> list[ShareEntity]:
-        """All that either of the two has, by the Kafka topic's name."""
+        """All topics in Kafka or the database, sorted by name."""
         topics = self.administration.existing(prefix=self.names.application_share_prefix)
         return compare(self.names, topics, [] if self.stored is None else self.stored.list())
 
     def create(self, filter: str, partitions: int | None = None) -> KafkaTopic:
-        """Make one, or have the database know the one that is there; it keeps its partitions.
+        """Create a topic and record it in the database. An existing topic keeps its partition count.
 
         Args:
             filter: Without `$share/<group>/`.
-            partitions: How many; None: what the database says, or `DEFAULT_PARTITIONS`.
+            partitions: Defaults to the count in the database, or else `DEFAULT_PARTITIONS`.
 
         Returns:
-            The Kafka topic as it is.
+            The topic as it exists in Kafka.
 
         Raises:
-            AdminError: The filter cannot be, or Kafka refuses.
+            AdminError: The filter is invalid, or Kafka rejected the request.
         """
         wanted = self._topic(filter, partitions or DEFAULT_PARTITIONS)
         if self.stored is not None and partitions is None:
             known = {one.filter: one.partitions for one in self.stored.list()}
             wanted = self._topic(filter, known.get(filter, wanted.partitions))
-        self._make([wanted])
+        self._create_topics([wanted])
         present = next(iter(self.administration.existing([wanted.name])), wanted)
         self._store(filter, present.partitions)
         return present
 
     def mend(self) -> Mended:
-        """Bring the two into agreement; nothing is removed."""
+        """Reconcile Kafka and the database without deleting anything."""
         differing = [one for one in self.list() if one.difference]
         made = [one for one in differing if one.in_kafka is None and one.filter is not None]
-        self._make([self._topic(one.filter or "", one.partitions) for one in made])
+        self._create_topics([self._topic(one.filter or "", one.partitions) for one in made])
         stored = [one for one in differing if one.filter is not None and one.in_database != one.partitions]
         for one in stored:
             self._store(one.filter or "", one.partitions)
@@ -160,31 +160,29 @@ class ShareEntities:
         )
 
     def remove(self, filter: str) -> str | None:
-        """Remove one, and all messages that no group has taken yet.
+        """Delete a topic, including its unconsumed messages.
 
         Returns:
-            The Kafka topic's name; None where neither of the two has it.
+            The topic's name; None if neither Kafka nor the database had it.
 
         Raises:
-            AdminError: The filter cannot be, or Kafka refuses.
+            AdminError: The filter is invalid, or Kafka rejected the request.
         """
         name = self._topic(filter).name
-        was_stored = self._forget(filter)
+        was_stored = self._delete_stored(filter)
         return name if self.administration.remove(name) or was_stored else None
 
     def _topic(self, filter: str, partitions: int = DEFAULT_PARTITIONS) -> KafkaTopic:
         return entity_topic(self.names, filter, partitions, self.properties)
 
-    def _make(self, wanted: Iterable[KafkaTopic]) -> None:
+    def _create_topics(self, wanted: Iterable[KafkaTopic]) -> None:
         topics = tuple(wanted)
         created = self.administration.create(topics, self.replication_factor)
         for topic in topics:
-            self.tell(
-                f"Created {topic.name}" if topic.name in created else f"{topic.name} was there already."
-            )
+            self.report(f"Created {topic.name}" if topic.name in created else f"{topic.name} already exists.")
 
     def _store(self, filter: str, partitions: int) -> None:
-        """Have the database say what Kafka has, and tell if it said something else."""
+        """Record Kafka's partition count in the database, and report any change."""
         if self.stored is None:
             return
         from identity.shared_subscriptions import SharedSubscription
@@ -194,11 +192,11 @@ class ShareEntities:
         if known == entity:
             return
         self.stored.put(entity)
-        before = "" if known is None else f", where it had {known.partitions}"
-        self.tell(f"Stored {filter} with {partitions} partitions in the database{before}")
+        before = "" if known is None else f" (previously {known.partitions})"
+        self.report(f"Stored {filter} with {partitions} partitions in the database{before}")
 
-    def _forget(self, filter: str) -> bool:
-        """Whether the database knew it."""
+    def _delete_stored(self, filter: str) -> bool:
+        """Delete a filter from the database; return whether it existed."""
         if self.stored is None:
             return False
         from identity.errors import NotThereError

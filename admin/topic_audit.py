@@ -25,7 +25,7 @@ from contracts.topic_overrides import TopicOverrides
 from kafkaio.topic_admin import TopicState
 
 DEFAULT_PARTITIONS = 4
-"""Of `tbmq.msg.all` in a new cluster."""
+"""Partitions of `tbmq.msg.all` in a new cluster."""
 REPLICATION = "replication factor"
 _UNCLEAN_ELECTION = "unclean.leader.election.enable"
 ADVISORY = frozenset({"segment.bytes", REPLICATION, MIN_IN_SYNC, _UNCLEAN_ELECTION})
@@ -85,7 +85,7 @@ class TopicAudit:
         return [difference for name in sorted(wanted) for difference in self._compare(wanted[name])]
 
     def _expected(self, state: TopicState) -> KafkaTopic:
-        """What a topic that was created at run time must be like."""
+        """The specification of a topic that was created at run time."""
         try:
             for topic in self.names.of_edge(state.name.rpartition(".")[2]):
                 if topic.name == state.name:

@@ -1,4 +1,4 @@
-"""A trace as whoever asks for it has it: switched on for all gateways through Kafka, read as its steps come."""
+"""Enables a message trace on all gateways through Kafka, and reads its steps."""
 
 from __future__ import annotations
 
@@ -17,40 +17,40 @@ from kafkaio.batches import follow
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
 
-SECONDS_TO_ANSWER = 15.0
+_TIMEOUT_SECONDS = 15.0
 
 
 class Trace:
-    """One trace. Its steps are read from the moment on when it was made."""
+    """One trace. It reads the steps written after its construction."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, client_id: str | None, filter: str | None) -> None:
-        """Prepare; `begin` switches it on.
+        """Prepare the trace; `begin` enables it.
 
         Raises:
-            AdminError: Kafka does not answer, or lacks the topics.
+            AdminError: Kafka is unreachable, or the trace topics are missing.
         """
         self.id = uuid.uuid4().hex[:12]
         self._kafka, self._topics = kafka, topics
         self._client_id, self._filter = client_id, filter
         self._until = 0.0
         try:
-            with Offsets(kafka, timeout=SECONDS_TO_ANSWER) as offsets:
+            with Offsets(kafka, timeout=_TIMEOUT_SECONDS) as offsets:
                 end = offsets.ends(topics.trace_steps)[0]
         except KafkaException as error:
             raise self._failed(error) from None
         self._records = follow(kafka, TopicPartition(topics.trace_steps, 0, end))
 
     def begin(self, seconds: float) -> None:
-        """Switch it on, for so long.
+        """Enable the trace for `seconds`.
 
         Raises:
-            AdminError: Kafka does not take it.
+            AdminError: The write to Kafka failed.
         """
         self._until = time.time() + seconds
         self._switch(round(self._until * 1_000))
 
     def steps(self) -> Iterator[dict[str, Any] | None]:
-        """Its steps as they come, and None now and then, until its time is over."""
+        """Yield steps until the trace expires, and None for each empty poll."""
         while time.time() < self._until:
             message = next(self._records)
             if message is None:
@@ -59,15 +59,15 @@ class Trace:
             try:
                 step = trace_record.decode_step(message.value())
             except RecordError:
-                continue  # not one of ours
+                continue  # not a trace step
             if self.id in step["traces"]:
                 yield step
 
     def end(self) -> None:
-        """Switch it off, and let go of Kafka.
+        """Disable the trace and close the consumer.
 
         Raises:
-            AdminError: Kafka does not take it; then it ends when its time is over.
+            AdminError: The write to Kafka failed; the trace then runs until it expires.
         """
         try:
             self._switch(0)
@@ -82,13 +82,15 @@ class Trace:
             self._topics.traces, value, key,
             on_delivery=lambda error, _: failed.append(KafkaException(error)) if error else None,
         )  # fmt: skip
-        if producer.flush(SECONDS_TO_ANSWER):
-            raise AdminError(f"Kafka at {self._kafka} does not answer.")
+        if producer.flush(_TIMEOUT_SECONDS):
+            raise AdminError(
+                f"Kafka at {self._kafka} does not answer: check that it is running and reachable."
+            )
         if failed:
             raise self._failed(failed[0])
 
     def _failed(self, error: KafkaException) -> AdminError:
-        why = error.args[0].str()
+        reason = error.args[0].str()
         return AdminError(
-            f"Kafka at {self._kafka} has no traces ({why}): `sluicemq topics create` makes their topics."
+            f"Cannot use the trace topics at {self._kafka} ({reason}): run `sluicemq topics create` if missing."
         )

@@ -1,4 +1,4 @@
-"""Figures and times in words, as people say them. Pure: what time it is, the caller knows."""
+"""Formats numbers and times for display. It never reads the clock."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _UNITS = (("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1))
 
 
 def duration(seconds: float) -> str:
-    """A length of time by its largest unit, and the next where it tells something: "1 hour 5 minutes"."""
+    """Format a duration in its largest unit, plus the next if significant: "1 hour 5 minutes"."""
     left = int(seconds)
     parts: list[str] = []
     for index, (unit, length) in enumerate(_UNITS):
@@ -25,7 +25,7 @@ def duration(seconds: float) -> str:
 
 
 def ago(at_ms: int | None, now_ms: int) -> str:
-    """How long ago something was, or how far it is."""
+    """Format a relative time: "5 minutes ago", "in 2 days"."""
     if at_ms is None:
         return "never"
     apart = (now_ms - at_ms) / 1000
@@ -35,19 +35,19 @@ def ago(at_ms: int | None, now_ms: int) -> str:
 
 
 def moment(at_ms: int | None) -> str:
-    """A date and a time, in UTC, so that it reads the same on every screen."""
+    """Format a timestamp in UTC, so that it is the same for every viewer."""
     if at_ms is None:
         return ""
     return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
 def counted(count: int, noun: str, plural: str | None = None) -> str:
-    """So many of something: "1 message", "3 messages"."""
+    """Format a count with its noun: "1 message", "3 messages"."""
     return f"{count:,} {noun if count == 1 else plural or noun + 's'}"
 
 
 def size(octets: int) -> str:
-    """A size in bytes, shortened."""
+    """Format a byte count in binary units."""
     value = float(octets)
     for unit in ("B", "KiB", "MiB", "GiB"):
         if value < 1024 or unit == "GiB":
@@ -57,7 +57,7 @@ def size(octets: int) -> str:
 
 
 def rate(per_second: float) -> str:
-    """A rate, with as many digits as tell something."""
+    """Format a rate, with one decimal below 100."""
     return f"{per_second:,.0f}" if per_second >= 100 or per_second == 0 else f"{per_second:,.1f}"
 
 

@@ -85,7 +85,7 @@ class SecuredKafka:
         for broker in brokers:
             command = broker_command(self._file(broker), 768, _QUICK_JIT, *self._java_options)
             self._running[broker] = Supervisor(self.folder / "logs")
-            self._running[broker].start(Part(f"kafka{broker}", command, marks=(STARTED,), patience=60))
+            self._running[broker].start(Part(f"kafka{broker}", command, marks=(STARTED,), stop_timeout=60))
         for broker in brokers:
             self._running[broker].wait_for(f"kafka{broker}", STARTED, 2 * SECONDS_TO_START)
 

@@ -36,7 +36,7 @@ def _looks_secret(name: str, value: Any) -> bool:
 
 
 def _masked_url(text: str) -> str:
-    """Not by a URL parser: a password with an unescaped `/`, `?`, `#` or `@` must stay hidden too."""
+    """Mask without a URL parser: a password with an unescaped `/`, `?`, `#` or `@` must stay hidden too."""
     scheme, separator, rest = text.partition("://")
     if not separator:
         return re.sub(r"(?<=:).*(?=@)|(?<=password=).*", MASK, text, flags=re.DOTALL)

@@ -30,7 +30,7 @@ class Env:
     variable: str = ""
     """The environment variable, if it is not the section's `env_prefix` plus the field's name."""
     security: bool = False
-    """Whether a near miss of the name stops the start."""
+    """Whether a misspelling of the name prevents start-up."""
     key: str = ""
     """The dotted key in the file, if it is not the section's table plus the field's name."""
     separator: str = ""
@@ -71,7 +71,7 @@ class Setting:
         return default, Source.DEFAULT
 
     def written_as(self) -> str:
-        """The name under which the user has set it, or can."""
+        """The name for error messages: the file's key if it is set there, otherwise the variable."""
         in_file = self.lookup(upper_case_environment())[1] is Source.FILE
         return f"{self.key} in {file_path()}" if in_file else self.variable
 

@@ -19,7 +19,7 @@ FILE_HELP = "TOML file with settings; flags and environment variables override i
 _SERVICE_LINK = re.compile(
     r"\w+_(SERVICE_(HOST|PORT(_\w+)?)=|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=|PORT=(tcp|udp|sctp)://)"
 )
-"""NAME=VALUE as Kubernetes injects it for each Service. `<SERVICE>_PORT` may be a setting's name; its value tells."""
+"""Matches the NAME=VALUE that Kubernetes injects per Service. Only the value sets `<SERVICE>_PORT` apart from ours."""
 
 
 def environment() -> dict[str, str]:

@@ -40,7 +40,7 @@ def reject_fatal(unknown: Iterable[UnknownName]) -> None:
     """Raise ConfigurationError if a security setting is misspelt."""
     if fatal := " ".join(str(one) for one in unknown if one.is_fatal):
         raise ConfigurationError(
-            f"{fatal} A misspelt security setting stops the start: correct or remove it."
+            f"{fatal} A misspelt security setting prevents start-up: correct or remove it."
         )
 
 

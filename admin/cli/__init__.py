@@ -1,1 +1,1 @@
-"""The `sluicemq` command: one module a sub-command. It prints what a user reads; the work is done elsewhere."""
+"""The `sluicemq` command, one module per subcommand. They only parse options and print results."""

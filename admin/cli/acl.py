@@ -1,4 +1,4 @@
-"""`sluicemq acl`: what clients may publish and subscribe to, by the credentials that they came in with."""
+"""`sluicemq acl`: the publish and subscribe rules of credentials."""
 
 from __future__ import annotations
 
@@ -29,8 +29,10 @@ from identity.rules import (
 
 app = typer.Typer(help="List, add, import, remove and check rules of credentials.", no_args_is_help=True)
 
-Name = Annotated[str, typer.Argument(help="What the credentials are called.", show_default=False)]
-What = Annotated[Action, typer.Argument(help="What a rule is about.", show_default=False)]
+Name = Annotated[str, typer.Argument(help="Name of the credentials.", show_default=False)]
+RuleAction = Annotated[
+    Action, typer.Argument(help="The action that the rule applies to.", show_default=False)
+]
 Pattern = Annotated[
     str, typer.Argument(help="An RE2 pattern, or an MQTT filter with --filter or --deny.", show_default=False)
 ]
@@ -43,7 +45,7 @@ IsDeny = Annotated[
 @app.command("list")
 def list_rules(
     database: DatabaseUrl,
-    name: Annotated[str | None, typer.Argument(help="Of these credentials only.")] = None,
+    name: Annotated[str | None, typer.Argument(help="Show only these credentials.")] = None,
 ) -> None:
     """List the rules of all credentials, or of one."""
     with identity_database(database) as stored:
@@ -57,7 +59,7 @@ def list_rules(
 @app.command()
 def add(
     name: Name,
-    action: What,
+    action: RuleAction,
     pattern: Pattern,
     database: DatabaseUrl,
     is_filter: IsFilter = False,
@@ -80,7 +82,7 @@ def add(
 @app.command()
 def remove(
     name: Name,
-    action: What,
+    action: RuleAction,
     pattern: Pattern,
     database: DatabaseUrl,
     is_filter: IsFilter = False,
@@ -92,7 +94,7 @@ def remove(
     def without(rules: Rules) -> Rules:
         listed = patterns_of(rules, action) or ()
         if rule not in listed:
-            raise AdminError(f"{name} has no such pattern: `sluicemq acl list {name}` shows what it has.")
+            raise AdminError(f"{name} has no such pattern: `sluicemq acl list {name}` shows its rules.")
         return with_patterns(rules, action, tuple(one for one in listed if one != rule))
 
     left = patterns_of(_change(database, name, without).rules, action)
@@ -104,22 +106,22 @@ def remove(
 
 
 @app.command()
-def everything(name: Name, action: What, database: DatabaseUrl) -> None:
-    """Allow everything."""
+def everything(name: Name, action: RuleAction, database: DatabaseUrl) -> None:
+    """Allow the action on all topics."""
     _change(database, name, lambda rules: with_patterns(rules, action, None))
     tell(f"{name} may {action} to everything")
 
 
 @app.command()
-def nothing(name: Name, action: What, database: DatabaseUrl) -> None:
-    """Allow nothing."""
+def nothing(name: Name, action: RuleAction, database: DatabaseUrl) -> None:
+    """Deny the action on all topics."""
     _change(database, name, lambda rules: with_patterns(rules, action, ()))
     tell(f"{name} may {action} to nothing")
 
 
 @app.command("import")
 def import_rules(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False) -> None:
-    """Add all rules of a CSV file (credentials, action, and filter, deny or pattern), or none."""
+    """Add rules from a CSV file (credentials, action, and filter, deny or pattern), all or nothing."""
     from identity import rules_file
 
     text = read_import(file)
@@ -131,27 +133,29 @@ def import_rules(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False) 
 @app.command()
 def check(
     name: Name,
-    action: What,
-    topic: Annotated[str, typer.Argument(help="A topic, or to subscribe a filter.", show_default=False)],
+    action: RuleAction,
+    topic: Annotated[
+        str, typer.Argument(help="The topic to publish or filter to subscribe to.", show_default=False)
+    ],
     database: DatabaseUrl,
     client_id: Annotated[
-        str | None, typer.Option(help="Of the client.", show_default="the credentials' own")
+        str | None, typer.Option(help="The client id.", show_default="from the credentials")
     ] = None,
     username: Annotated[
         str | None,
         typer.Option(
-            help="Of the client; where a certificate proves it, its name.",
-            show_default="the credentials' own",
+            help="The user name, or the common name of a client certificate.",
+            show_default="from the credentials",
         ),
     ] = None,
 ) -> None:
-    """Tell whether a client may, and by which pattern; exit status 1 when it may not."""
+    """Check whether an action is allowed, and show the matching rule; exit status 1 if it is denied."""
     with identity_database(database) as stored:
         one = stored.credentials.get(name)
     if client_id is None and isinstance(one, BasicCredentials):
         client_id = one.client_id
     if isinstance(one, BasicCredentials) and one.username is None:
-        username = ""  # nothing proves the one that such a client gives, so it counts for nothing
+        username = ""  # these credentials do not verify the user name, so rules ignore it
     elif username is None and isinstance(one, BasicCredentials | ScramCredentials):
         username = one.username
     used = placeholders(one.rules)
@@ -160,7 +164,7 @@ def check(
         (USERNAME, username, "--username"),
     ):
         if placeholder in used and value is None:
-            raise UsageError(f"The rules of {name} hold {placeholder}: give {option}.")
+            raise UsageError(f"The rules of {name} use {placeholder}: give {option}.")
     permissions = Permissions(one.rules, client_id or "", username)
     by = permissions.publish(topic) if action is Action.PUBLISH else permissions.subscribe(topic)
     if by is None:

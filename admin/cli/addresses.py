@@ -7,11 +7,7 @@ from telemetry.addresses import parse_listen
 
 
 def parse_address(text: str) -> tuple[str, int]:
-    """Split HOST:PORT; an IPv6 address stands in brackets.
-
-    Raises:
-        UsageError: It is not of that form.
-    """
+    """Split HOST:PORT, with an IPv6 address in brackets; raises UsageError if it is invalid."""
     try:
         return parse_listen(text)
     except ValueError as error:

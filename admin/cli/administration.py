@@ -1,4 +1,4 @@
-"""`sluicemq admin`: serve the administration's HTTP API."""
+"""`sluicemq admin`: serve the web console and HTTP API."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 DEFAULT_ADDRESS: str = AdminSection.model_fields["listen"].default
 LISTENING = "LISTENING"
-"""What the line on standard output begins with that tells where it listens, as JSON."""
+"""Prefix of the stdout line that announces the URL as JSON."""
 
 
 def administration(
@@ -45,7 +45,7 @@ def administration(
         str,
         typer.Option(
             envvar="SLUICEMQ_ADMIN_LISTEN",
-            help="Where to listen. Anywhere but on loopback, put a proxy with TLS in front.",
+            help="Listen address. Beyond loopback, put a TLS proxy in front.",
         ),
     ] = DEFAULT_ADDRESS,
     kafka: Annotated[
@@ -53,7 +53,7 @@ def administration(
         typer.Option(
             envvar="TB_KAFKA_SERVERS",
             help="Kafka bootstrap servers of the cluster, HOST:PORT,HOST:PORT.",
-            show_default="none: only what the database of identity has is served",
+            show_default="none: only the identity database is available",
         ),
     ] = None,
     kafka_config: KafkaConfig = None,
@@ -62,7 +62,7 @@ def administration(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
-            help="URL of the store of persistent sessions, as the sink has it.",
+            help="URL of the session store, the same as its sink's.",
             show_default="none: queued-message counts are unavailable",
         ),
     ] = None,
@@ -70,7 +70,7 @@ def administration(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
-            help="URL of the message store, as its sink has it.",
+            help="URL of the message store, the same as its sink's.",
             show_default="none: its lag is unavailable",
         ),
     ] = None,
@@ -78,7 +78,7 @@ def administration(
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STATISTICS_STORE",
-            help="URL of the statistics, as their sink has it.",
+            help="URL of the statistics store, the same as its sink's.",
             show_default="none: there are no charts",
         ),
     ] = None,
@@ -86,7 +86,7 @@ def administration(
     log_format: LogFormatName = "text",
     log_level: LogLevelName = "warning",
 ) -> None:
-    """Serve the web console and the HTTP API of the administration until Ctrl-C."""
+    """Serve the web console and HTTP API until Ctrl-C."""
     try:
         import uvicorn
 
@@ -123,17 +123,14 @@ def administration(
             )
         services = Services(opened, clients=clients, cluster=cluster)
         if services.users.count() == 0:
-            tell(
-                "Nobody can log in yet: `sluicemq users add NAME` adds the first user, and asks for a password."
-            )
+            tell("No users exist yet: create the first with `sluicemq users add NAME`.")
         metrics = ApiMetrics()
         app = create_app(services, metrics)
         mount_console(app)
         config = server_config(app, host, port)
         bound = config.bind_socket()
-        bound.listen(
-            config.backlog
-        )  # Whoever has read where it listens may connect, and waits for the server.
+        # Listen before announcing the URL, so that early connections wait in the backlog.
+        bound.listen(config.backlog)
         url = http_url((host, bound.getsockname()[1]))
         tell(f"The console is at {url}{HOME}/, the API at {url}{PREFIX}/docs")
         print(f"{LISTENING} {json.dumps({'http': url})}", flush=True)  # noqa: T201  (the line that scripts wait for)
@@ -153,10 +150,10 @@ def administration(
 
 
 def _open_clients(kafka: KafkaConnection, prefix: str, store: str | None) -> AdministeredClients:
-    """Begin to follow a cluster's clients, whether it answers yet or not.
+    """Start following a cluster's clients; Kafka need not be reachable yet.
 
     Raises:
-        UsageError: The prefix or the store's URL can't be one.
+        UsageError: The prefix or the store URL is invalid.
     """
     from admin.clients.administered import open_clients
     from stores.open import open_store, require_known_scheme

@@ -1,4 +1,4 @@
-"""`sluicemq blocked`: who may not connect, whatever credentials it has."""
+"""`sluicemq blocked`: clients that are rejected regardless of their credentials."""
 
 from __future__ import annotations
 
@@ -23,17 +23,15 @@ app = typer.Typer(help="List, add, import and remove blocked clients.", no_args_
 Value = Annotated[
     str, typer.Argument(help="A client id, user name or address, or a pattern.", show_default=False)
 ]
-By = Annotated[Subject, typer.Option(help="By what the client is recognised.")]
-IsPattern = Annotated[
-    bool, typer.Option("--pattern", help="The value is a pattern (RE2) for the whole of it.")
-]
+By = Annotated[Subject, typer.Option(help="The client attribute to match.")]
+IsPattern = Annotated[bool, typer.Option("--pattern", help="Treat the value as an RE2 pattern (full match).")]
 
 _UNITS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 @app.command("list")
 def list_blocked(database: DatabaseUrl) -> None:
-    """List who is blocked, and who was until it expired."""
+    """List blocked clients, including expired blocks."""
     with identity_database(database) as stored:
         listed = stored.blocked.list()
     now_ms = epoch_ms()
@@ -41,7 +39,7 @@ def list_blocked(database: DatabaseUrl) -> None:
     for block in listed:
         expires = point_in_time(block.expires_at_ms)
         if block.is_over(now_ms):
-            expires.append(" (over)")
+            expires.append(" (expired)")
         table.add_row(
             block.subject, plain(block.value), "yes" if block.is_pattern else "", expires, plain(block.reason)
         )
@@ -54,15 +52,15 @@ def add(
     database: DatabaseUrl,
     by: By = Subject.CLIENT_ID,
     pattern: IsPattern = False,
-    reason: Annotated[str, typer.Option(help="Why, for people.")] = "",
+    reason: Annotated[str, typer.Option(help="A note for operators.")] = "",
     duration: Annotated[
-        str | None, typer.Option("--for", help="How long: 90s, 30m, 12h, 7d.", show_default="for ever")
+        str | None, typer.Option("--for", help="Duration: 90s, 30m, 12h, 7d.", show_default="permanent")
     ] = None,
-    until: Annotated[str | None, typer.Option(help="Until when (ISO 8601, UTC), instead.")] = None,
+    until: Annotated[str | None, typer.Option(help="Expiry time (ISO 8601, UTC), instead of --for.")] = None,
 ) -> None:
-    """Block a client; one that is blocked in the same way gets the new reason and expiry."""
+    """Block a client, or update the reason and expiry of an existing block."""
     if duration is not None and until is not None:
-        raise UsageError("--for and --until say the same: give one of them.")
+        raise UsageError("--for and --until are mutually exclusive: give one of them.")
     with plain_errors():
         expires_at = parse_time(until) if until is not None else None
     if duration is not None:
@@ -74,7 +72,7 @@ def add(
 
 @app.command("import")
 def import_blocked(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False) -> None:
-    """Block all of a CSV file (by, value, pattern, reason, expires at), or none."""
+    """Add blocks from a CSV file (by, value, pattern, reason, expires at), all or nothing."""
     text = read_import(file)
     with identity_database(database) as stored:
         report = import_blocks(stored.blocked, text, dry_run=dry_run)
@@ -85,15 +83,15 @@ def import_blocked(file: CsvFile, database: DatabaseUrl, dry_run: DryRun = False
 def remove(
     value: Value, database: DatabaseUrl, by: By = Subject.CLIENT_ID, pattern: IsPattern = False
 ) -> None:
-    """Block a client no longer."""
+    """Unblock a client."""
     with identity_database(database) as stored:
         stored.blocked.remove(Block(by, value, pattern))
-    tell(f"{value} is not blocked any more")
+    tell(f"Unblocked {value}")
 
 
 @app.command()
 def tidy(database: DatabaseUrl) -> None:
-    """Remove what has expired."""
+    """Remove expired blocks."""
     with identity_database(database) as stored:
         tell(f"Removed {stored.blocked.drop_expired()}")
 
@@ -101,5 +99,5 @@ def tidy(database: DatabaseUrl) -> None:
 def _seconds(duration: str) -> int:
     found = re.fullmatch(r"([0-9]{1,9})([smhd])", duration)
     if found is None:
-        raise UsageError(f"{duration!r} is no duration: write it as in 90s, 30m, 12h or 7d.")
+        raise UsageError(f"Invalid duration {duration!r}: use a value such as 90s, 30m, 12h or 7d.")
     return int(found[1]) * _UNITS[found[2]]

@@ -1,4 +1,4 @@
-"""Cells of tables that show what others chose: client ids, user names, patterns."""
+"""Table cells for untrusted text such as client ids, user names and patterns."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from telemetry.escaping import printable
 
 
 def plain(text: str | None) -> Text:
-    """A text as it is, without rich's markup, and with escapes for what a terminal would obey or hide."""
+    """Literal text: no rich markup, and control and invisible characters escaped."""
     return Text(printable(text or ""))
 
 
 def point_in_time(ms: int | None) -> Text:
-    """A time in UTC; nothing for None."""
+    """A timestamp in UTC; empty for None."""
     if ms is None:
         return Text("")
     try:
@@ -27,7 +27,7 @@ def point_in_time(ms: int | None) -> Text:
 
 
 def patterns(listed: Iterable[str] | None) -> Text:
-    """A list of patterns: everything, nothing, or one a line."""
+    """One pattern per line, or "(everything)" or "(nothing)"."""
     if listed is None:
         return Text("(everything)", style="dim")
     lines = [plain(pattern) for pattern in listed]
@@ -35,5 +35,5 @@ def patterns(listed: Iterable[str] | None) -> Text:
 
 
 def both_lists(rules: Rules) -> tuple[Text, Text]:
-    """What rules let a client publish and subscribe to."""
+    """The cells for the publish and subscribe rules."""
     return patterns(rules.publish), patterns(rules.subscribe)

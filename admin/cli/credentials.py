@@ -1,4 +1,4 @@
-"""`sluicemq credentials`: who may connect, and as what."""
+"""`sluicemq credentials`: manage the credentials of MQTT clients."""
 
 from __future__ import annotations
 
@@ -32,8 +32,13 @@ app = typer.Typer(
     help="List, add, import, export and remove credentials of MQTT clients.", no_args_is_help=True
 )
 
-Name = Annotated[str, typer.Argument(help="What the credentials are called.")]
-Type = Annotated[ClientType, typer.Option("--client-type", case_sensitive=False, help="What clients become.")]
+Name = Annotated[str, typer.Argument(help="Name of the credentials.")]
+Type = Annotated[
+    ClientType,
+    typer.Option(
+        "--client-type", case_sensitive=False, help="Type of the clients that use these credentials."
+    ),
+]
 Publish = Annotated[
     list[str] | None,
     typer.Option("--publish", help="An RE2 pattern of topics; repeatable.", show_default="everything"),
@@ -49,29 +54,26 @@ SubscribeFilter = Annotated[
     list[str] | None,
     typer.Option("--subscribe-filter", help="An MQTT filter to subscribe within; repeatable."),
 ]
-NoPublish = Annotated[bool, typer.Option("--no-publish", help="Nothing may be published.")]
-NoSubscribe = Annotated[bool, typer.Option("--no-subscribe", help="Nothing may be subscribed to.")]
+NoPublish = Annotated[bool, typer.Option("--no-publish", help="Deny all publishes.")]
+NoSubscribe = Annotated[bool, typer.Option("--no-subscribe", help="Deny all subscriptions.")]
 
 
 @app.command("list")
 def list_credentials(database: DatabaseUrl) -> None:
-    """List all credentials; no secret is shown."""
+    """List all credentials, without secrets."""
     with identity_database(database) as stored:
         listed = stored.credentials.list()
     table = Table("name", "kind", "type", "for", "publish", "subscribe")
     for one in listed:
-        table.add_row(plain(one.name), one.kind, one.client_type, _whom(one), *both_lists(one.rules))
+        table.add_row(plain(one.name), one.kind, one.client_type, _identifiers(one), *both_lists(one.rules))
     out.print(table)
     if not listed:
-        tell(
-            "There are none yet: `sluicemq credentials add NAME --username USER` adds the first, for a user name, and "
-            "asks for a password."
-        )
+        tell("No credentials exist yet: create some with `sluicemq credentials add NAME --username USER`.")
 
 
 @app.command()
 def show(name: Name, database: DatabaseUrl) -> None:
-    """Show all about one; no secret is shown."""
+    """Show the details of the named credentials, without secrets."""
     with identity_database(database) as stored:
         one = stored.credentials.get(name)
     publish, subscribe = both_lists(one.rules)
@@ -79,8 +81,8 @@ def show(name: Name, database: DatabaseUrl) -> None:
     table.add_row("name", plain(one.name))
     table.add_row("kind", one.kind)
     table.add_row("type", one.client_type)
-    table.add_row("for", _whom(one))
-    table.add_row("proven by", _proof(one))
+    table.add_row("for", _identifiers(one))
+    table.add_row("authentication", _authentication_method(one))
     table.add_row("publish", publish)
     table.add_row("subscribe", subscribe)
     out.print(table)
@@ -91,8 +93,8 @@ def show(name: Name, database: DatabaseUrl) -> None:
 def add(
     name: Name,
     database: DatabaseUrl,
-    client_id: Annotated[str | None, typer.Option(help="The client id that they are for.")] = None,
-    username: Annotated[str | None, typer.Option(help="The user name that they are for.")] = None,
+    client_id: Annotated[str | None, typer.Option(help="The client id to match.")] = None,
+    username: Annotated[str | None, typer.Option(help="The user name to match.")] = None,
     client_type: Type = ClientType.DEVICE,
     publish_filter: PublishFilter = None,
     subscribe_filter: SubscribeFilter = None,
@@ -101,27 +103,27 @@ def add(
     no_publish: NoPublish = False,
     no_subscribe: NoSubscribe = False,
     no_password: Annotated[
-        bool, typer.Option("--no-password", help="Let in whoever gives these names.")
+        bool, typer.Option("--no-password", help="Accept matching clients without a password.")
     ] = False,
     password_stdin: PasswordStdin = False,
 ) -> None:
-    """Add credentials for a client id, a user name, or both; the password is asked for."""
+    """Add credentials for a client id, a user name or both. Prompts for the password."""
     from identity.passwords import hash_password
 
     if no_password and password_stdin:
-        raise UsageError("--no-password and --password-stdin contradict each other: give one of them.")
+        raise UsageError("--no-password and --password-stdin are mutually exclusive: give one of them.")
     rules = Rules(
         _rules(publish, publish_filter, no_publish), _rules(subscribe, subscribe_filter, no_subscribe)
     )
-    made = BasicCredentials(
+    credentials = BasicCredentials(
         name=name, client_type=client_type, rules=rules, client_id=client_id, username=username
     )
     with plain_errors():
-        check_credentials(made)  # before anybody types a password
+        check_credentials(credentials)  # fail before prompting for a password
         if not no_password:
             password = read_password(from_stdin=password_stdin)
-            made = replace(made, password_hash=hash_password(password.encode(errors="replace")))
-    _add(database, made)
+            credentials = replace(credentials, password_hash=hash_password(password.encode(errors="replace")))
+    _add(database, credentials)
 
 
 @app.command("add-x509")
@@ -130,10 +132,10 @@ def add_x509(
     database: DatabaseUrl,
     common_name: Annotated[
         str,
-        typer.Option(help="What a certificate along the client's chain must be called.", show_default=False),
+        typer.Option(help="Common name of a certificate in the client's chain.", show_default=False),
     ],
     pattern: Annotated[
-        bool, typer.Option("--pattern", help="The common name is a pattern for the whole of it.")
+        bool, typer.Option("--pattern", help="Treat the common name as an RE2 pattern (full match).")
     ] = False,
     client_type: Type = ClientType.DEVICE,
     publish_filter: PublishFilter = None,
@@ -159,7 +161,7 @@ def add_x509(
 def add_scram(
     name: Name,
     database: DatabaseUrl,
-    username: Annotated[str, typer.Option(help="The user name that they are for.", show_default=False)],
+    username: Annotated[str, typer.Option(help="The user name to match.", show_default=False)],
     client_type: Type = ClientType.DEVICE,
     publish_filter: PublishFilter = None,
     subscribe_filter: SubscribeFilter = None,
@@ -169,7 +171,7 @@ def add_scram(
     no_subscribe: NoSubscribe = False,
     password_stdin: PasswordStdin = False,
 ) -> None:
-    """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5); the password is asked for."""
+    """Add credentials for SCRAM-SHA-256 and SCRAM-SHA-512 (MQTT 5). Prompts for the password."""
     from identity.passwords import scram_verifiers
 
     rules = Rules(
@@ -177,28 +179,28 @@ def add_scram(
     )
     with plain_errors():
         verifiers = scram_verifiers(read_password(from_stdin=password_stdin))
-    made = ScramCredentials(
+    credentials = ScramCredentials(
         name=name, client_type=client_type, rules=rules, username=username, verifiers=verifiers
     )
-    _add(database, made)
+    _add(database, credentials)
 
 
 @app.command()
 def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = False) -> None:
-    """Give credentials another password, which is asked for; who is connected stays connected."""
+    """Prompt for a new password. Connected clients stay connected."""
     from identity.passwords import hash_password, scram_verifiers
 
     with identity_database(database) as stored:
         one = stored.credentials.get(name)
         if isinstance(one, X509Credentials):
-            raise UsageError(f"{name} has no password: clients prove it by their certificate.")
+            raise UsageError(f"{name} has no password: its clients authenticate with a certificate.")
         given = read_password(from_stdin=password_stdin)
         if isinstance(one, BasicCredentials):
             one = replace(one, password_hash=hash_password(given.encode(errors="replace")))
         else:
             one = replace(one, verifiers=scram_verifiers(given))
         stored.credentials.put([one])
-    tell(f"{name} has another password now")
+    tell(f"Changed the password of {name}")
 
 
 app.command("import")(credentials_files.import_csv)
@@ -221,24 +223,22 @@ def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool)
     return rules if rules or nothing else None
 
 
-def _add(database: str, made: Credentials) -> None:
+def _add(database: str, credentials: Credentials) -> None:
     with identity_database(database) as stored:
-        stored.credentials.add(made)
-    tell(f"Added {made.name}")
-    _warn_about_rules(made)
+        stored.credentials.add(credentials)
+    tell(f"Added {credentials.name}")
+    _warn_about_rules(credentials)
 
 
 def _warn_about_rules(one: Credentials) -> None:
     for warning in syntax_warnings(one.rules):
         tell(f"Warning: {warning}")
     for name in sorted(unproven_placeholders(one)):
-        what = (
-            "a client may give any name" if name == CLIENT_ID else "there is no name, so they allow nothing"
-        )
-        tell(f"Mind: for {name} in its rules {what}, since these credentials do not fix it.")
+        what = "a client can choose any value" if name == CLIENT_ID else "rules that use it allow nothing"
+        tell(f"Warning: these credentials do not verify {name}, so {what}.")
 
 
-def _whom(one: Credentials) -> Text:
+def _identifiers(one: Credentials) -> Text:
     names: list[tuple[str, str | None]]
     match one:
         case BasicCredentials():
@@ -250,10 +250,10 @@ def _whom(one: Credentials) -> Text:
     return Text("\n").join(Text(f"{what} ").append(plain(name)) for what, name in names if name is not None)
 
 
-def _proof(one: Credentials) -> str:
+def _authentication_method(one: Credentials) -> str:
     match one:
         case BasicCredentials():
-            return "nothing" if one.password_hash is None else "password"
+            return "none" if one.password_hash is None else "password"
         case X509Credentials():
             return "certificate"
         case ScramCredentials():

@@ -23,9 +23,9 @@ def import_csv(
     ] = False,
     dry_run: DryRun = False,
 ) -> None:
-    """Add or update all credentials of a CSV file, or none.
+    """Add or update credentials from a CSV file, all or nothing.
 
-    Missing columns and empty password cells keep the stored values. Rights that widen are listed.
+    Missing columns and empty password cells keep the stored values. Widened permissions are listed.
     """
     from identity.credentials_file import import_credentials
 
@@ -48,7 +48,7 @@ def import_mosquitto(
     ] = None,
     dry_run: DryRun = False,
 ) -> None:
-    """Add or update all users of a Mosquitto password file, or none. Devices keep their passwords."""
+    """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
     from identity.mosquitto import migration
 
     passwords, rules = read_import(password_file), read_import(acl) if acl else None

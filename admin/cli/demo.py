@@ -1,4 +1,4 @@
-"""`sluicemq demo`: the whole broker at work on real data, with every delivery checked."""
+"""`sluicemq demo`: replay real data through a full stack and check every delivery."""
 
 from __future__ import annotations
 
@@ -27,22 +27,22 @@ from admin.errors import AdminError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from contracts.kafka_topics import DEFAULT_PREFIX
 
-_DEVICE, _APPLICATION = "traveller", "application"
-"""Client ids of those whose sessions outlive their connections."""
+_DEVICE, _APPLICATION = "roaming", "application"
+"""Client ids of the persistent sessions."""
 
 
 def demo(
     messages: Annotated[int, typer.Option(min=1, max=17_000, help="How many readings to replay.")] = 5_000,
-    rate: Annotated[int, typer.Option(min=1, help="Messages a second.")] = 200,
+    rate: Annotated[int, typer.Option(min=1, help="Messages per second.")] = 200,
     kafka: ExistingKafka = None,
     kafka_config: KafkaConfig = None,
     topic_prefix: Annotated[
         str,
-        typer.Option(help="With --kafka: how the demo's topic prefix begins. A random suffix is appended."),
+        typer.Option(help="With --kafka: the demo's topic prefix. A random suffix is appended."),
     ] = "sluicemq-demo",
     topic_config: TopicConfig = None,
 ) -> None:
-    """Replay real weather through a whole stack, and check every delivery.
+    """Replay real weather data through a full stack, and check every delivery.
 
     It starts Kafka, the router, a store, its sink, two gateways and an edge in a temporary folder. Two devices on the
     edge publish the hourly temperatures of Seattle and San Francisco at QoS 2. Nine subscribers (an exact filter, `+`
@@ -90,36 +90,36 @@ def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions)
 
 
 def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
-    """Replay and report; whether everything held."""
-    # Here, not at the top: help and the other sub-commands need none of it.
+    """Replay and print the results; return whether all checks passed."""
+    # Imported late, so that --help stays fast.
     from admin.demo.replay import Journey, deliveries_of, replay
     from admin.demo.report import closing_line, closing_table, shown_progress
     from admin.demo.traveller import Stage
 
     gw1, gw2, edge = stack.mqtt
     out.print(
-        f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} a second:"
-        f" devices on {edge.node}, subscribers on {gw1.node}, a traveller and an application on {gw2.node}"
+        f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} per second:"
+        f" devices on {edge.node}, subscribers on {gw1.node}, a roaming device and an application on {gw2.node}"
     )
 
     def after(tenths: int) -> int:
         return len(readings) * tenths // 10
 
-    def tell_story(told: str) -> None:
-        out.print(told, style="bold")
+    def announce(description: str) -> None:
+        out.print(description, style="bold")
 
-    kill = f"{gw2.node} is killed; the traveller goes to {gw1.node}"
+    kill = f"{gw2.node} is killed; the roaming device goes to {gw1.node}"
     journeys = [
         Journey(
             _DEVICE,
             gw2,
             [
-                Stage(after(2), None, "The traveller goes offline"),
-                Stage(after(4), gw1, f"The traveller comes back on {gw1.node}"),
-                Stage(after(5), gw2, f"The traveller moves to {gw2.node}"),
+                Stage(after(2), None, "The roaming device goes offline"),
+                Stage(after(4), gw1, f"The roaming device reconnects to {gw1.node}"),
+                Stage(after(5), gw2, f"The roaming device moves to {gw2.node}"),
                 Stage(after(6), gw1, kill, lambda: stack.kill(gw2.node)),
             ],
-            tell_story,
+            announce,
         ),
         Journey(
             _APPLICATION,
@@ -128,7 +128,7 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
                 Stage(after(3), None, "The application is stopped"),
                 Stage(after(8), edge, f"The application resumes on {edge.node}"),
             ],
-            tell_story,
+            announce,
         ),
     ]
     total = deliveries_of(readings, travellers=len(journeys))

@@ -49,7 +49,7 @@ def gateway(
         ),
     ] = None,
     topic_prefix: Annotated[
-        str | None, typer.Option(help="First part of all Kafka topic names.", show_default="tbmq")
+        str | None, typer.Option(help="Prefix of all Kafka topic names.", show_default="tbmq")
     ] = None,
     listen_metrics: ListenMetrics = None,
     log_format: LogFormatName = "text",

@@ -1,4 +1,4 @@
-"""The database of identity as the sub-commands use it: its option, opening it, and its errors in one sentence."""
+"""The `--database` option, and opening the identity database for a subcommand."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import typer
 from admin.errors import AdminError, UsageError
 from identity.errors import DatabaseUrlError, IdentityError, InvalidError
 
-if TYPE_CHECKING:  # imported when a database is opened: no other command waits for these libraries
+if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.blocked import BlockedClients
     from identity.shared_subscriptions import SharedSubscriptions
     from identity.stored_credentials import StoredCredentials
@@ -22,7 +22,8 @@ if TYPE_CHECKING:  # imported when a database is opened: no other command waits 
 _OPTION: Any = typer.Option(
     "--database",
     envvar="SLUICEMQ_DATABASE",
-    help="sqlite:///FILE or postgresql://USER@HOST/DATABASE; with a password, better in the environment.",
+    help="Identity database: sqlite:///FILE or postgresql://USER@HOST/DATABASE."
+    " Use the environment variable if the URL has a password.",
     show_default=False,
 )
 DatabaseUrl = Annotated[str, _OPTION]
@@ -31,7 +32,7 @@ OptionalDatabaseUrl = Annotated[str | None, _OPTION]
 
 @dataclass(frozen=True)
 class Repositories:
-    """What is in the database."""
+    """The repositories of the identity database."""
 
     credentials: StoredCredentials
     users: Users
@@ -42,11 +43,11 @@ class Repositories:
 
 @contextmanager
 def identity_database(url: str) -> Iterator[Repositories]:
-    """The database at a URL; its tables are made if need be.
+    """Open the database, creating its tables if needed.
 
     Raises:
-        UsageError: The URL names none, or what was given in the block cannot be.
-        AdminError: The database does not answer; or there is something already, or not there, as the message says.
+        UsageError: The URL or a value used in the block is invalid.
+        AdminError: The database is unavailable, or a record is missing or already exists.
     """
     from identity.blocked import BlockedClients
     from identity.database import open_database
@@ -71,7 +72,7 @@ def identity_database(url: str) -> Iterator[Repositories]:
 
 @contextmanager
 def plain_errors() -> Iterator[None]:
-    """Turns errors of identity into those that the command shows."""
+    """Translate an IdentityError into the matching AdminError."""
     try:
         yield
     except (DatabaseUrlError, InvalidError) as error:

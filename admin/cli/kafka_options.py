@@ -50,9 +50,7 @@ KafkaConfig = Annotated[
 ]
 TopicPrefix = Annotated[
     str,
-    typer.Option(
-        "--topic-prefix", envvar="TB_KAFKA_TOPIC_PREFIX", help="First part of all Kafka topic names."
-    ),
+    typer.Option("--topic-prefix", envvar="TB_KAFKA_TOPIC_PREFIX", help="Prefix of all Kafka topic names."),
 ]
 TopicConfig = Annotated[
     list[str] | None,

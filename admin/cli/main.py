@@ -21,7 +21,7 @@ app = typer.Typer(
     no_args_is_help=True,
     add_completion=False,
     rich_markup_mode="markdown",
-    # A traceback is for developers; what a user can change comes as AdminError, in one sentence.
+    # Tracebacks are for bugs; errors that a user can fix are AdminErrors.
     pretty_exceptions_enable=False,
 )
 
@@ -39,11 +39,11 @@ def options(
         typer.Option("--version", help="Show the version and exit.", callback=_show_version, is_eager=True),
     ] = False,
 ) -> None:
-    """Hold the options that stand before a sub-command."""
+    """Declare the global options."""
 
 
 def main() -> None:
-    """Run the command; end with status 0, 1 (it did not work) or 2 (it was asked for wrongly)."""
+    """Run the command; exit with 0, 1 (failure) or 2 (usage error)."""
     try:
         app()
     except AdminError as error:

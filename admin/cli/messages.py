@@ -1,4 +1,4 @@
-"""`sluicemq messages`: look into the message store, which sinks/messages writes."""
+"""`sluicemq messages`: query the message store, which sinks/messages writes."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from admin.cli.cells import plain, point_in_time
 from admin.cli.console import out
 from admin.errors import AdminError, UsageError
 
-if TYPE_CHECKING:  # imported when a database is opened: no other command waits for these libraries
+if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from stores.messages import FoundMessage, MessageRange
 
 _UNITS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
-_SHOWN = 80
-"""Characters of a payload in a table."""
+_PREVIEW_CHARS = 80
+"""Payload characters shown in the table."""
 
 
 def messages(
@@ -31,39 +31,47 @@ def messages(
         str,
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
-            help="The store's URL; with a password, better in the environment.",
+            help="URL of the message store. Use the environment variable if it has a password.",
             show_default=False,
         ),
     ],
     from_offset: Annotated[
-        int | None, typer.Option(min=1, help="The first offset, of each topic.", show_default=False)
+        int | None, typer.Option(min=1, help="Start offset in each topic, inclusive.", show_default=False)
     ] = None,
     to_offset: Annotated[
-        int | None, typer.Option(min=1, help="The first offset that is not wanted.", show_default=False)
+        int | None, typer.Option(min=1, help="End offset in each topic, exclusive.", show_default=False)
     ] = None,
     since: Annotated[
         str | None,
         typer.Option(
-            "--from", help="A time (ISO 8601, UTC), or how long ago: 90s, 30m, 12h, 7d.", show_default=False
+            "--from", help="Start time (ISO 8601, UTC), or an age: 90s, 30m, 12h, 7d.", show_default=False
         ),
     ] = None,
     until: Annotated[
-        str | None, typer.Option("--to", help="The same, exclusive.", show_default=False)
+        str | None, typer.Option("--to", help="End time or age, exclusive.", show_default=False)
     ] = None,
-    limit: Annotated[int, typer.Option(min=1, max=100_000, help="How many messages at most.")] = 100,
-    newest: Annotated[bool, typer.Option("--newest", help="The newest of them, not the oldest.")] = False,
+    limit: Annotated[int, typer.Option(min=1, max=100_000, help="Maximum number of messages.")] = 100,
+    newest: Annotated[
+        bool, typer.Option("--newest", help="Show the newest matches instead of the oldest.")
+    ] = False,
 ) -> None:
-    """List stored messages: of a topic by their offsets, of a filter by time."""
+    """List stored messages, ordered by offset for a topic and by time for a wildcard filter."""
     from stores.messages import MessageRange
 
     wanted = MessageRange(
-        filter, from_offset, to_offset, _point(since, "--from"), _point(until, "--to"), limit, newest
+        filter,
+        from_offset,
+        to_offset,
+        _parse_time(since, "--from"),
+        _parse_time(until, "--to"),
+        limit,
+        newest,
     )
     table = Table(
         Column("topic", overflow="fold"), Column("offset", justify="right"), "time", Column("QoS", justify="right"),
         "publisher", Column("payload", overflow="fold"),
     )  # fmt: skip
-    for message in _found(database, wanted):
+    for message in _query(database, wanted):
         table.add_row(
             plain(message.topic), str(message.offset), point_in_time(message.at_ms), str(message.qos),
             plain(message.client_id), _payload(message.payload),
@@ -71,7 +79,7 @@ def messages(
     out.print(table)
 
 
-def _found(url: str, wanted: MessageRange) -> list[FoundMessage]:
+def _query(url: str, wanted: MessageRange) -> list[FoundMessage]:
     from contracts.errors import TopicError
     from stores import StoreError, StoreUrlError
     from stores.messages import MessageStore
@@ -88,8 +96,8 @@ def _found(url: str, wanted: MessageRange) -> list[FoundMessage]:
         raise AdminError(f"{error}.") from error
 
 
-def _point(given: str | None, option: str) -> int | None:
-    """A time that was given, in ms since 1970."""
+def _parse_time(given: str | None, option: str) -> int | None:
+    """Parse an absolute or relative time into epoch milliseconds."""
     if given is None:
         return None
     if ago := re.fullmatch(r"(\d{1,9})([smhd])", given):
@@ -98,17 +106,17 @@ def _point(given: str | None, option: str) -> int | None:
         point = datetime.fromisoformat(given)
     except ValueError:
         raise UsageError(
-            f"{option} {given!r} is no time: write 2030-12-31T18:00, or how long ago, as 90s, 30m, 12h or 7d."
+            f"{option} {given!r} is not a valid time: write 2030-12-31T18:00, or an age such as 90s, 30m, 12h or 7d."
         ) from None
     return int(point.replace(tzinfo=point.tzinfo or UTC).timestamp() * 1_000)
 
 
 def _payload(payload: bytes) -> Text:
-    """As text where it is text, else in hexadecimal digits; cut where it is long."""
+    """The payload as text, or as hex if it is not UTF-8; truncated if long."""
     try:
         text = payload.decode()
     except UnicodeDecodeError:
-        shown, is_whole = payload[: _SHOWN // 3].hex(" "), len(payload) <= _SHOWN // 3
+        shown, is_whole = payload[: _PREVIEW_CHARS // 3].hex(" "), len(payload) <= _PREVIEW_CHARS // 3
     else:
-        shown, is_whole = text[:_SHOWN], len(text) <= _SHOWN
+        shown, is_whole = text[:_PREVIEW_CHARS], len(text) <= _PREVIEW_CHARS
     return plain(shown) if is_whole else plain(shown).append(f" … ({len(payload)} bytes)", style="dim")

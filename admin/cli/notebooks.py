@@ -1,4 +1,4 @@
-"""`sluicemq notebooks`: Jupyter on a stack of its own, which the notebooks find by `SLUICEMQ_STACK`."""
+"""`sluicemq notebooks`: Jupyter with its own stack, which the notebooks find through `SLUICEMQ_STACK`."""
 
 from __future__ import annotations
 
@@ -13,26 +13,26 @@ from typing import Annotated
 import typer
 
 from admin.cli.console import tell
-from admin.cli.up import STOP_SIGNALS, StopRequested, request_stop, where_it_is
+from admin.cli.up import STOP_SIGNALS, StopRequested, request_stop, stack_json
 from admin.errors import AdminError, UsageError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 
 FOLDER = Path(__file__).parents[2] / "notebooks"
 STACK_VARIABLE = "SLUICEMQ_STACK"
-"""Where the stack is, as JSON, in the environment of Jupyter and its kernels."""
+"""Passes the stack's addresses to Jupyter and its kernels, as JSON."""
 
 
 def notebooks(
-    data: Annotated[Path, typer.Option(help="Folder of the stack; made when it is missing.")] = Path(
+    data: Annotated[Path, typer.Option(help="The stack's data folder; created if missing.")] = Path(
         "data-notebooks"
     ),
-    folder: Annotated[Path, typer.Option(help="The notebooks.")] = FOLDER,
-    port: Annotated[int, typer.Option(min=0, max=65535, help="Jupyter's. 0 takes a free one.")] = 8888,
-    browser: Annotated[bool, typer.Option(help="Whether to open one.")] = True,
+    folder: Annotated[Path, typer.Option(help="Folder with the notebooks.")] = FOLDER,
+    port: Annotated[int, typer.Option(min=0, max=65535, help="Jupyter's port; 0 picks a free one.")] = 8888,
+    browser: Annotated[bool, typer.Option(help="Open a web browser.")] = True,
 ) -> None:
-    """Start Kafka, the router and two gateways, and Jupyter beside them, until Jupyter ends.
+    """Run Jupyter with Kafka, the router and two gateways, until Jupyter exits.
 
-    In Jupyter's list of files, open a notebook by *Open With → Notebook*.
+    In Jupyter's file browser, open a notebook with *Open With → Notebook*.
     """
     if find_spec("jupyterlab") is None or find_spec("jupytext") is None:
         raise AdminError("Jupyter is not installed: pip install 'sluicemq[notebooks]'.")
@@ -42,9 +42,9 @@ def notebooks(
         )
     command = [sys.executable, "-P", "-m", "jupyterlab", f"--port={port}", f"--notebook-dir={folder}"]
     command += [] if browser else ["--no-browser"]
-    # Jupyter asks twice when it is interrupted; here its end is the stack's too.
+    # Skip Jupyter's confirmation on Ctrl-C, which also stops the stack.
     command += ["--ServerApp.answer_yes=True", "--ServerApp.ip=127.0.0.1"]
-    # Jupyter has some trouble with being root; on a machine of containers everybody is.
+    # Jupyter otherwise refuses to run as root, the usual user in containers.
     command += ["--allow-root"] if os.geteuid() == 0 else []
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)
@@ -62,6 +62,6 @@ def notebooks(
 
 
 def kernel_variables(stack: Stack) -> dict[str, str]:
-    """What kernels find in their environment."""
-    # Spark would start its Python workers with whatever `python3` is, which need not be where our packages are.
-    return {STACK_VARIABLE: where_it_is(stack), "PYSPARK_PYTHON": sys.executable}
+    """The environment variables for notebook kernels."""
+    # Spark's workers default to `python3` on PATH, which may lack our packages.
+    return {STACK_VARIABLE: stack_json(stack), "PYSPARK_PYTHON": sys.executable}

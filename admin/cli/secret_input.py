@@ -11,15 +11,15 @@ from admin.errors import UsageError
 from identity.credentials import MAX_NAME_BYTES
 
 PasswordStdin = Annotated[
-    bool, typer.Option("--password-stdin", help="Read the password from stdin, its first line.")
+    bool, typer.Option("--password-stdin", help="Read the password from the first line of stdin.")
 ]
 
 
 def read_password(*, from_stdin: bool, what: str = "Password") -> str:
-    """A password, asked for twice on a terminal, or the first line of stdin without its end.
+    """Prompt twice for a password, or read the first line of stdin.
 
     Raises:
-        UsageError: There is no terminal and stdin was not asked for, or the line cannot be a password.
+        UsageError: There is no terminal to prompt on, or the line is not a valid password.
     """
     if not from_stdin:
         if not sys.stdin.isatty():
@@ -35,5 +35,5 @@ def read_password(*, from_stdin: bool, what: str = "Password") -> str:
     if len(password) > MAX_NAME_BYTES:
         raise UsageError(f"The password on stdin exceeds {MAX_NAME_BYTES:,} characters: use a shorter one.")
     if not password:
-        raise UsageError("The first line of stdin, which must be the password, is empty.")
+        raise UsageError("The password is empty: give it on the first line of stdin.")
     return password

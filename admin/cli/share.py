@@ -1,6 +1,6 @@
-"""`sluicemq share`: what applications share; a Kafka topic for each filter, made before anybody can subscribe.
+"""`sluicemq share`: the Kafka topics behind shared subscriptions of APPLICATIONs.
 
-With a database of identity each also stands there, and the commands keep the two in agreement.
+Each filter needs its topic before clients subscribe. The identity database, if configured, also records the topics.
 """
 
 from __future__ import annotations
@@ -29,11 +29,12 @@ from admin.kafka_topics import AUTOMATIC, topic_administration
 from admin.share_entities import DEFAULT_PARTITIONS, ShareEntities, entity_topic
 from contracts.kafka_topics import DEFAULT_PREFIX
 
-if TYPE_CHECKING:  # imported when a database is opened: without one, its libraries are not waited for
+if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.shared_subscriptions import SharedSubscriptions
 
 app = typer.Typer(
-    help="Make, list and remove what APPLICATIONs share: $share/GROUP/FILTER.", no_args_is_help=True
+    help="Manage the Kafka topics for shared subscriptions of APPLICATIONs ($share/GROUP/FILTER).",
+    no_args_is_help=True,
 )
 
 Filter = Annotated[str, typer.Argument(help="The topic filter, without $share/GROUP/.")]
@@ -59,8 +60,8 @@ def create(
         int | None,
         typer.Option(
             min=1,
-            help="How many gateways can share the work. It must not change later.",
-            show_default=f"{DEFAULT_PARTITIONS}, or what the database says",
+            help="Partitions, which limit how many coordinators share the work. Must not change later.",
+            show_default=f"{DEFAULT_PARTITIONS}, or the count in the database",
         ),
     ] = None,
     replication_factor: ReplicationFactor = None,
@@ -68,14 +69,15 @@ def create(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
-    """Make what applications need to share subscriptions to a filter; all groups on it use the same."""
-    entity_topic(
-        topic_names(topic_prefix), filter, properties=properties
-    )  # what can't be is told before Kafka is asked
+    """Create the Kafka topic for a shared filter. All groups on that filter use it."""
+    # Validate before connecting to Kafka.
+    entity_topic(topic_names(topic_prefix), filter, properties=properties)
     with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
         present = entities.create(filter, partitions)
     if partitions is not None and present.partitions != partitions:
-        tell(f"It has {present.partitions} partitions, not {partitions}, and keeps them.")
+        tell(
+            f"The existing topic keeps its {present.partitions} partitions; --partitions {partitions} is ignored."
+        )
 
 
 @app.command("list")
@@ -85,21 +87,22 @@ def list_entities(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
-    """List what there is; where a filter's name is a hash, only a database knows the filter."""
+    """List the shared-subscription topics. Showing the filter of a hashed topic name needs the database."""
     with _opened(kafka, kafka_config, topic_prefix, database) as entities:
         found, stored = entities.list(), entities.stored
     columns: list[str | Column] = ["filter", "partitions", Column("Kafka topic", no_wrap=True)]
-    table = Table(*columns) if stored is None else Table(*columns, "amiss")
+    table = Table(*columns) if stored is None else Table(*columns, "mismatch")
     for one in found:
         cells: list[str | Text] = [plain(one.filter or "?"), str(one.partitions), one.topic]
         table.add_row(*cells) if stored is None else table.add_row(*cells, one.difference)
     out.print(table)
     if stored is not None and any(one.difference for one in found):
-        tell("Kafka and the database differ: `sluicemq share mend` brings them into agreement.")
+        tell("Kafka and the database differ: run `sluicemq share reconcile`.")
 
 
+@app.command("mend", hidden=True)  # the released name
 @app.command()
-def mend(
+def reconcile(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     replication_factor: ReplicationFactor = None,
@@ -107,21 +110,21 @@ def mend(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
-    """Bring Kafka and the database into agreement; nothing is removed.
+    """Reconcile Kafka and the identity database without deleting anything.
 
-    Kafka topics that are missing are made. Those that the database does not know, or knows with another number of
-    partitions, are written there as they are. Exit status 1 when the filter of one cannot be known.
+    Creates missing Kafka topics, and records existing topics and their partition counts in the database.
+    Exit status 1 if a topic's filter cannot be determined.
     """
     if database is None:
-        raise UsageError("There is no database to agree with: set SLUICEMQ_DATABASE, or give --database.")
+        raise UsageError("There is no database to reconcile with: set SLUICEMQ_DATABASE, or give --database.")
     with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
-        mended = entities.mend()
-    if mended.unknown:
+        result = entities.mend()
+    if result.unknown:
         raise AdminError(
-            f"The filter of {', '.join(mended.unknown)} is not known, as the name is a hash of it:"
-            " `sluicemq share create FILTER` stores it."
+            f"Cannot derive a filter from the hashed name of {', '.join(result.unknown)}:"
+            " record it with `sluicemq share create FILTER`."
         )
-    if not mended.made and not mended.stored:
+    if not result.made and not result.stored:
         tell("Kafka and the database agree.")
 
 
@@ -133,18 +136,18 @@ def remove(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     database: OptionalDatabaseUrl = None,
 ) -> None:
-    """Remove it, and all messages that no group has taken yet; who has subscribed gets no more."""
+    """Delete a filter's topic and its unconsumed messages. Its subscribers stop receiving messages."""
     entity_topic(topic_names(topic_prefix), filter)
     with _opened(kafka, kafka_config, topic_prefix, database) as entities:
         name = entities.remove(filter)
     if name is None:
-        raise AdminError(f"There is nothing for {filter}: `sluicemq share list` shows what there is.")
+        raise AdminError(f"No shared-subscription topic exists for {filter}: see `sluicemq share list`.")
     tell(f"Removed {name}")
 
 
 @contextmanager
 def _stored(url: str | None) -> Iterator[SharedSubscriptions | None]:
-    """The database's entities; None without a database."""
+    """The shared-subscription repository; None without a database."""
     if url is None:
         yield None
         return

@@ -1,7 +1,6 @@
-"""`sluicemq status`: the cluster in the terminal, live.
+"""`sluicemq status`: a live view of the cluster in the terminal.
 
-It reads Kafka itself, not the API: whoever looks at a cluster in trouble needs neither a token nor one more process
-that runs.
+It reads Kafka directly, so troubleshooting needs neither an API token nor a running API server.
 """
 
 from __future__ import annotations
@@ -29,9 +28,9 @@ if TYPE_CHECKING:
 def status(
     kafka: KafkaServers = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
-    once: Annotated[bool, typer.Option("--once", help="Print it once, and end.")] = False,
-    as_json: Annotated[bool, typer.Option("--json", help="Print it once as JSON, and end.")] = False,
-    interval: Annotated[float, typer.Option(min=0.2, max=3600, help="Seconds between two looks.")] = 2.0,
+    once: Annotated[bool, typer.Option("--once", help="Print the status once and exit.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print the status as JSON and exit.")] = False,
+    interval: Annotated[float, typer.Option(min=0.2, max=3600, help="Seconds between refreshes.")] = 2.0,
     kafka_config: KafkaConfig = None,
     forget_sink: Annotated[
         str | None, typer.Option(metavar="NAME", help="Remove a retired sink from the list, and exit.")
@@ -73,7 +72,7 @@ def _forget(cluster: ObservedCluster, sink: str | None, router: str | None) -> N
 def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
     from admin.cli.status_page import Page
 
-    found, nodes, router = _look(cluster)  # once, so that the exit status matches the output
+    found, nodes, router = _sample(cluster)  # once, so that the exit status matches the output
     if as_json:
         shown = {
             "overview": asdict(found),
@@ -92,12 +91,12 @@ def _once(cluster: ObservedCluster, *, as_json: bool) -> None:
 def _live(cluster: ObservedCluster, interval: float) -> None:
     from rich.live import Live
 
-    cluster.overview()  # an error is better told than shown on a screen that is cleared
+    cluster.overview()  # fail before switching to the alternate screen
     page, tick = _page(cluster), threading.Event()
     try:
         with Live(page.render(out.width), console=out, screen=True, auto_refresh=False) as live:
             while not tick.wait(interval):
-                page.take(*_look(cluster))
+                page.take(*_sample(cluster))
                 live.update(page.render(out.width), refresh=True)
     except KeyboardInterrupt:
         return
@@ -107,11 +106,11 @@ def _page(cluster: ObservedCluster) -> Page:
     from admin.cli.status_page import Page
 
     page = Page()
-    page.take(*_look(cluster))
+    page.take(*_sample(cluster))
     return page
 
 
-def _look(cluster: ObservedCluster) -> tuple[Overview, list[Node], RouterDetails]:
+def _sample(cluster: ObservedCluster) -> tuple[Overview, list[Node], RouterDetails]:
     from admin.cluster.nodes import nodes_of, router_of
 
     view = cluster.states.view

@@ -1,4 +1,4 @@
-"""The page of `sluicemq status`: a cluster's state as rich shows it, good at 80 columns; pure."""
+"""Renders the page of `sluicemq status`, which fits 80 columns. No I/O."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from admin.words import counted, node_kind, size
 from contracts.state_record import COMBINED, COORDINATOR
 
 _BARS = " ▁▂▃▄▅▆▇█"
-_KEPT = 60
-"""Looks that the little charts show."""
+_HISTORY = 60
+"""Samples shown in the sparklines."""
 _STYLES = {
     "living": "green",
     "running": "green",
@@ -30,33 +30,33 @@ _STYLES = {
     "starting": "yellow",
 }
 _BAD = "bold red"
-_LEAST_CHART = 10
-_LEAST_WIDTH = 76
-"""For all columns of gateways; where there is less room, the least needed ones are left out."""
+_MIN_CHART_WIDTH = 10
+_FULL_WIDTH = 76
+"""Width needed for all node columns; narrower terminals omit CPU and memory."""
 _ROLE_WIDTH = 14
 _LABEL_WIDTH = 12
 _VALUE_WIDTH = 30
 
 
 class Page:
-    """What is shown; it remembers rates for its charts."""
+    """The latest cluster state, and the rate history for the sparklines."""
 
     def __init__(self) -> None:
-        self._taken: deque[float] = deque(maxlen=_KEPT)
-        self._sent: deque[float] = deque(maxlen=_KEPT)
-        self._found: tuple[Overview, Sequence[Node], RouterDetails] | None = None
+        self._received: deque[float] = deque(maxlen=_HISTORY)
+        self._sent: deque[float] = deque(maxlen=_HISTORY)
+        self._latest: tuple[Overview, Sequence[Node], RouterDetails] | None = None
 
     def take(self, overview: Overview, nodes: Sequence[Node], router: RouterDetails) -> None:
-        """The newest look."""
-        self._found = overview, nodes, router
-        self._taken.append(overview.messages.in_per_s)
+        """Record the latest sample."""
+        self._latest = overview, nodes, router
+        self._received.append(overview.messages.in_per_s)
         self._sent.append(overview.messages.out_per_s)
 
     def render(self, width: int = 80) -> RenderableType:
-        """All of it."""
-        if self._found is None:
+        """Render the page for a terminal of this width."""
+        if self._latest is None:
             return Text("")
-        overview, nodes, router = self._found
+        overview, nodes, router = self._latest
         parts: list[RenderableType] = [
             _title(overview),
             Text(""),
@@ -69,13 +69,13 @@ class Page:
         return Group(*parts)
 
     def _numbers(self, overview: Overview, router: RouterDetails, width: int) -> Table:
-        chart = max(_LEAST_CHART, min(_KEPT, width - _LABEL_WIDTH - _VALUE_WIDTH - 4))
+        chart = max(_MIN_CHART_WIDTH, min(_HISTORY, width - _LABEL_WIDTH - _VALUE_WIDTH - 4))
         table = Table.grid(padding=(0, 2))
         table.add_column(style="bold", width=_LABEL_WIDTH)
         table.add_column(width=_VALUE_WIDTH)
         table.add_column()
         messages, sessions = overview.messages, overview.sessions
-        table.add_row("in", f"{number(messages.in_per_s)} messages/s", _chart(self._taken, chart))
+        table.add_row("in", f"{number(messages.in_per_s)} messages/s", _chart(self._received, chart))
         table.add_row("out", f"{number(messages.out_per_s)} messages/s", _chart(self._sent, chart))
         dropped = Text(f"{number(messages.dropped_per_s)} messages/s")
         if messages.dropped_per_s:
@@ -117,12 +117,12 @@ def _title(overview: Overview) -> Text:
     title = Text.assemble(
         ("SluiceMQ", "bold"), "  ", plain(running or "0 gateways"), f"  {at:%Y-%m-%d %H:%M:%SZ}  "
     )
-    return title + (Text("needs a look", _BAD) if overview.warnings else Text("all is well", "green"))
+    return title + (Text("needs attention", _BAD) if overview.warnings else Text("healthy", "green"))
 
 
 def _nodes(nodes: Sequence[Node], width: int) -> Table:
     has_roles = any(node.role != COMBINED for node in nodes)
-    is_narrow = width < _LEAST_WIDTH + _ROLE_WIDTH * has_roles
+    is_narrow = width < _FULL_WIDTH + _ROLE_WIDTH * has_roles
     names = ["clients", "in/s", "out/s", *([] if is_narrow else ["CPU", "memory"]), "up"]
     labels = ["node", "role", "state"] if has_roles else ["gateway", "state"]
     columns = [Column(name, no_wrap=True, overflow="ellipsis") for name in labels]

@@ -1,4 +1,4 @@
-"""The options by which a sub-command's process tells of itself, and how they are read."""
+"""The metrics and logging options of long-running commands."""
 
 from __future__ import annotations
 
@@ -23,20 +23,16 @@ ListenMetrics = Annotated[
 ]
 LogFormatName = Annotated[
     str,
-    typer.Option("--log-format", envvar=FORMAT_VARIABLE, help="How log lines are written: text or json."),
+    typer.Option("--log-format", envvar=FORMAT_VARIABLE, help="Log format: text or json."),
 ]
 LogLevelName = Annotated[
     str,
-    typer.Option("--log-level", envvar=LEVEL_VARIABLE, help=f"From which level on: {', '.join(LEVELS)}."),
+    typer.Option("--log-level", envvar=LEVEL_VARIABLE, help=f"Minimum log level: {', '.join(LEVELS)}."),
 ]
 
 
 def read_telemetry(listen: str | None, log_format: str, log_level: str) -> TelemetrySettings:
-    """What those options say.
-
-    Raises:
-        UsageError: One of them is wrong.
-    """
+    """Parse the options; raises UsageError if one is invalid."""
     try:
         return telemetry_settings(
             {"listen_metrics": listen, "log_format": log_format, "log_level": log_level}

@@ -1,4 +1,4 @@
-"""`sluicemq topics acls`: the least Kafka ACLs of an edge."""
+"""`sluicemq topics acls`: the minimal Kafka ACLs of an edge."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def acls(
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON, one object per ACL.")] = False,
 ) -> None:
-    """Print the least Kafka ACLs that an edge needs. It connects to nothing.
+    """Print the minimal Kafka ACLs that an edge needs. It connects to nothing.
 
     Each line has the arguments of one call of Kafka's `kafka-acls.sh`. To apply them, pipe them into
     `xargs -L1 kafka-acls.sh --bootstrap-server HOST:PORT --command-config FILE`.

@@ -48,18 +48,20 @@ Partitions = Annotated[
     int | None,
     typer.Option(
         min=1,
-        help="Of the topic that all messages go through.",
-        show_default=f"what it has; {DEFAULT_PARTITIONS} for a new cluster",
+        help="Partitions of tbmq.msg.all, which carries all messages.",
+        show_default=f"the current count; {DEFAULT_PARTITIONS} for a new cluster",
     ),
 ]
-SubscriptionPartitions = Annotated[int, typer.Option(min=1, help="Of the topic of subscriptions.")]
+SubscriptionPartitions = Annotated[int, typer.Option(min=1, help="Partitions of the subscription log.")]
 SessionPartitions = Annotated[
-    int, typer.Option(min=1, help="Of the session topics, the inbox and the edge leases.")
+    int, typer.Option(min=1, help="Partitions of the session topics, the inbox and the edge leases.")
 ]
 PersistedPartitions = Annotated[
-    int, typer.Option(min=1, help="Of the topic of messages for persistent sessions.")
+    int, typer.Option(min=1, help="Partitions of the message topic for persistent sessions.")
 ]
-SharePartitions = Annotated[int, typer.Option(min=1, help="Of the topic of messages for share groups.")]
+SharePartitions = Annotated[
+    int, typer.Option(min=1, help="Partitions of the message topic for share groups.")
+]
 ReplicationFactor = Annotated[
     int | None,
     typer.Option(min=1, help="Replicas that every partition needs.", show_default="that of tbmq.msg.all"),
@@ -113,7 +115,7 @@ def create(
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
         created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
-        tell(*([f"Created {name}" for name in created] or ["All topics were there already."]))
+        tell(*([f"Created {name}" for name in created] or ["All topics already exist."]))
         tell(_rules_line(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
     if differences:
@@ -259,7 +261,7 @@ def _audit(
 
 
 def _print(differences: list[Difference]) -> None:
-    table = Table(Column("Kafka topic", no_wrap=True), "setting", "must be", "is")
+    table = Table(Column("Kafka topic", no_wrap=True), "setting", "expected", "actual")
     for difference in differences:
         table.add_row(difference.topic, difference.setting, difference.wanted, difference.found)
     out.print(table)

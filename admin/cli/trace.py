@@ -1,4 +1,4 @@
-"""`sluicemq trace`: the way of messages through gateways, Kafka and router, live."""
+"""`sluicemq trace`: follow messages live through gateways, Kafka and the router."""
 
 from __future__ import annotations
 
@@ -33,24 +33,22 @@ def trace(
     kafka: KafkaServers = None,
     kafka_config: KafkaConfig = None,
     client: Annotated[
-        str | None, typer.Option(help="What this client publishes and gets.", show_default=False)
+        str | None, typer.Option(help="Trace messages from and to this client id.", show_default=False)
     ] = None,
     topic: Annotated[
         str | None,
-        typer.Option(help="What is published on topics that match this filter.", show_default=False),
+        typer.Option(help="Trace messages that match this topic filter.", show_default=False),
     ] = None,
-    for_: Annotated[
-        str, typer.Option("--for", help="How long, as 30s, 5m or 1h; then it ends by itself.")
-    ] = "5m",
-    as_json: Annotated[bool, typer.Option("--json", help="One JSON object a step and line.")] = False,
+    for_: Annotated[str, typer.Option("--for", help="Duration, such as 30s, 5m or 1h.")] = "5m",
+    as_json: Annotated[bool, typer.Option("--json", help="Print each step as a line of JSON.")] = False,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
 ) -> None:
-    """Show messages' ways: PUBLISH, Kafka, router, delivery, acknowledgement, with times. Ctrl-C ends it before.
+    """Trace messages live, with timings: PUBLISH, Kafka, router, delivery and acknowledgement.
 
-    It reaches all gateways through Kafka. Payloads are not shown, and never leave the gateway.
+    The trace covers all gateways and never includes payloads. Ctrl-C stops it early.
     """
     if not client and not topic:
-        raise UsageError("Nothing is to be traced: give --client, --topic or both.")
+        raise UsageError("Nothing to trace: give --client, --topic or both.")
     seconds = parse_seconds(for_)
     try:
         topics = KafkaTopics(topic_prefix)
@@ -65,24 +63,24 @@ def trace(
     )
     try:
         traced.begin(seconds)
-        tell(f"Traces {what} for {for_}; Ctrl-C ends it.")
+        tell(f"Tracing {what} for {for_}; press Ctrl-C to stop.")
         _show(traced, what, as_json=as_json)
     except KeyboardInterrupt:
-        tell("Ended.")
+        tell("Stopped.")
     finally:
         traced.end()
 
 
 def parse_seconds(text: str) -> int:
-    """A time as `30s`, `5m` or `1h`.
+    """Parse a duration such as `30s`, `5m` or `1h`.
 
     Raises:
-        UsageError: It is none, or longer than traces are.
+        UsageError: It is invalid or exceeds the maximum trace duration.
     """
     found = re.fullmatch(r"(\d{1,6})([smh])", text)
     seconds = int(found[1]) * _UNITS[found[2]] if found else 0
     if not 0 < seconds <= LONGEST_SECONDS:
-        raise UsageError(f"--for {text!r} is no time: write 30s, 5m or 1h, and an hour at most.")
+        raise UsageError(f"--for {text!r} is not a valid duration: write 30s, 5m or 1h (the maximum).")
     return seconds
 
 
@@ -95,9 +93,9 @@ def _show(traced: Trace, what: str, *, as_json: bool) -> None:
             if as_json:
                 out.print(json.dumps(step), soft_wrap=True)
                 continue
-            way = view.take(step)
-            after_ms = next(after for after, each in way.ordered() if each is step)
-            line = plain(f"{way.label:<14} {step.get('topic', '')}  ")
+            message = view.take(step)
+            after_ms = next(after for after, each in message.ordered() if each is step)
+            line = plain(f"{message.label:<14} {step.get('topic', '')}  ")
             out.print(line.append_text(line_of(after_ms, step)), soft_wrap=True)
         return
     with Live(console=out, refresh_per_second=_LIVE_PER_SECOND, vertical_overflow="visible") as live:

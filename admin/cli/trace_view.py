@@ -1,4 +1,4 @@
-"""What a trace has shown so far, message by message, as a tree for the terminal."""
+"""Renders a trace in the terminal, one tree per message."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from rich.tree import Tree
 from admin.cli.cells import plain
 from telemetry.escaping import printable
 
-MOST_MESSAGES = 12
-"""Shown at a time, the newest last."""
+MAX_MESSAGES = 12
+"""Messages shown at a time, newest last."""
 _STYLES = {"acknowledged": "green", "dropped": "red", "refused": "red", "queued": "yellow"}
 
 
 @dataclass
-class Way:
+class TracedMessage:
     """The steps of one message."""
 
     steps: list[dict[str, Any]] = field(default_factory=list)
 
     @property
-    def place(self) -> str | None:
+    def position(self) -> str | None:
         """Its position in `tbmq.msg.all`, once that is known."""
         return next((step["message"] for step in self.steps if step.get("message")), None)
 
     @property
     def label(self) -> str:
         """Its position, or else its publish id: a remote edge's publish has no known position until it is routed."""
-        return self.place or str(self.steps[0].get("publish") or "")
+        return self.position or str(self.steps[0].get("publish") or "")
 
     def ordered(self) -> Iterator[tuple[float, dict[str, Any]]]:
-        """(ms since the first, step), in the order of time; clocks of several machines may differ."""
+        """Yield (ms since the first step, step) in time order, subject to clock skew between machines."""
         ordered = sorted(self.steps, key=happened_ms)
         begins = happened_ms(ordered[0]) if ordered else 0.0
         for step in ordered:
@@ -44,58 +44,60 @@ class Way:
 
 
 class TraceView:
-    """Takes steps, and groups them by message."""
+    """Groups trace steps by message."""
 
     def __init__(self) -> None:
-        self.ways: list[Way] = []
+        self.messages: list[TracedMessage] = []
         self.left_out = 0
         """Steps that gateways omitted because of their rate limit."""
-        self._by_publish: dict[str, Way] = {}
-        self._by_place: dict[str, Way] = {}
+        self._by_publish: dict[str, TracedMessage] = {}
+        self._by_position: dict[str, TracedMessage] = {}
 
-    def take(self, step: dict[str, Any]) -> Way:
-        """A step has come; returns the way that it belongs to."""
+    def take(self, step: dict[str, Any]) -> TracedMessage:
+        """Add a step; return the message that it belongs to."""
         self.left_out += int(step.get("left_out", 0))
-        publish, place = step.get("publish"), step.get("message")
-        way = self._by_place.get(place or "") or self._by_publish.get(publish or "")
-        if way is None:
-            way = Way()
-            self.ways.append(way)
-        elif publish and (other := self._by_publish.get(publish)) not in (None, way) and other is not None:
+        publish, position = step.get("publish"), step.get("message")
+        message = self._by_position.get(position or "") or self._by_publish.get(publish or "")
+        if message is None:
+            message = TracedMessage()
+            self.messages.append(message)
+        elif (
+            publish and (other := self._by_publish.get(publish)) not in (None, message) and other is not None
+        ):
             # A delivery was reported before the publish was known to be the same message.
-            way.steps += other.steps
-            self.ways.remove(other)
+            message.steps += other.steps
+            self.messages.remove(other)
         if publish:
-            self._by_publish[publish] = way
-        if place:
-            self._by_place[place] = way
-        way.steps.append(step)
-        return way
+            self._by_publish[publish] = message
+        if position:
+            self._by_position[position] = message
+        message.steps.append(step)
+        return message
 
     def render(self, heading: str) -> Group:
         """The newest messages, each with its steps."""
-        shown = [tree_of(way) for way in self.ways[-MOST_MESSAGES:]]
+        shown = [tree_of(message) for message in self.messages[-MAX_MESSAGES:]]
         lines: list[Text | Tree] = [Text(printable(heading), style="bold"), *shown]
-        if hidden := len(self.ways) - len(shown):
-            lines.insert(1, Text(f"… {hidden} messages before these", style="dim"))
+        if hidden := len(self.messages) - len(shown):
+            lines.insert(1, Text(f"… {hidden} earlier messages", style="dim"))
         if self.left_out:
             lines.append(Text(f"{self.left_out} steps were omitted: too many per second", style="yellow"))
         return Group(*lines)
 
 
 def happened_ms(step: dict[str, Any]) -> float:
-    """When a step happened: what Kafka says of a record that the router wrote, else the gateway's clock."""
+    """A step's time: the Kafka timestamp for a routed record, otherwise the gateway's clock."""
     if step["step"] == "routed" and "kafka" in step:
         return float(step["kafka"]["at_ms"])
     return float(step["at_ms"])
 
 
-def tree_of(way: Way) -> Tree:
-    """One message's way."""
-    first = way.steps[0]
-    head = Text("message ").append(way.label or "(rejected)", style="bold").append(" on ")
+def tree_of(message: TracedMessage) -> Tree:
+    """One message's steps as a tree."""
+    first = message.steps[0]
+    head = Text("message ").append(message.label or "(rejected)", style="bold").append(" on ")
     tree = Tree(head.append_text(plain(first.get("topic"))))
-    for after_ms, step in way.ordered():
+    for after_ms, step in message.ordered():
         tree.add(line_of(after_ms, step))
     return tree
 
@@ -109,7 +111,7 @@ def line_of(after_ms: float, step: dict[str, Any]) -> Text:
 
 
 def words_of(step: dict[str, Any]) -> str:
-    """What happened, in words."""
+    """Describe a step."""
     node, client = step["node"], step.get("client")
     qos = "" if step.get("qos") is None else f", QoS {step['qos']}"
     packet = f", packet {step['packet_id']}" if step.get("packet_id") else ""
@@ -117,22 +119,24 @@ def words_of(step: dict[str, Any]) -> str:
     record = f"{kafka['topic']} {kafka['partition']}:{kafka['offset']}" if kafka else ""
     match step["step"]:
         case "received":
-            return f"{node}: PUBLISH of {client}{qos}{packet}, {step.get('bytes', 0)} bytes"
+            return f"{node}: PUBLISH from {client}{qos}{packet}, {step.get('bytes', 0)} bytes"
         case "appended":
             where = record or ("in the edge's uplink" if step.get("uplink") else "not routed yet")
-            return f"{node}: Kafka has it, {where}"
+            return f"{node}: written to Kafka, {where}"
         case "refused":
-            return f"{node}: PUBLISH of {client} is refused: {step.get('reason')}"
+            return f"{node}: PUBLISH from {client} rejected: {step.get('reason')}"
         case "routed":
             return f"router: {record}, for {step.get('filter')}" + (f" of {client}" if client else "")
         case "sent":
-            return f"{node}: PUBLISH to {client}{qos}" + (", again" if step.get("dup") else "")
+            return f"{node}: PUBLISH to {client}{qos}" + (", DUP" if step.get("dup") else "")
         case "queued":
-            return f"{node}: waits for the window of {client}{qos}"
+            return f"{node}: waiting for the in-flight window of {client}{qos}"
         case "acknowledged":
             refused = step.get("reason")
-            return f"{node}: {client} " + (f"refuses it, {refused}" if refused else "has it") + packet
+            return (
+                f"{node}: {client} " + (f"rejected it, {refused}" if refused else "acknowledged it") + packet
+            )
         case "dropped":
-            return f"{node}: not for {client}: {step.get('reason')}"
+            return f"{node}: not delivered to {client}: {step.get('reason')}"
         case other:
             return f"{node}: {other}"

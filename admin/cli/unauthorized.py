@@ -1,4 +1,4 @@
-"""`sluicemq unauthorized`: clients that were turned away in the last three days."""
+"""`sluicemq unauthorized`: clients rejected in the last three days."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from admin.cli.console import out, tell
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.errors import AdminError
 
-app = typer.Typer(help="List clients that were turned away, and why.", no_args_is_help=True)
+app = typer.Typer(help="List rejected clients and the reasons.", no_args_is_help=True)
 
 
 @app.command("list")
 def list_unauthorized(
     database: DatabaseUrl,
-    limit: Annotated[int, typer.Option(min=1, help="How many, the newest first.")] = 100,
+    limit: Annotated[int, typer.Option(min=1, help="Maximum number of clients, newest first.")] = 100,
 ) -> None:
-    """List the clients that were turned away lately, each with the last time and how often."""
+    """List recently rejected clients, with their last attempt and number of attempts."""
     with identity_database(database) as stored:
         listed = stored.unauthorized.list(limit)
-    table = Table("client id", "address", "user name", "reason", "last", "times")
+    table = Table("client id", "address", "user name", "reason", "last", "attempts")
     for one in listed:
         table.add_row(
             plain(one.client_id), plain(one.address), plain(one.username), plain(one.reason),
@@ -34,18 +34,18 @@ def list_unauthorized(
 
 @app.command()
 def remove(
-    client_id: Annotated[str, typer.Argument(help="The client to take off the list.", show_default=False)],
+    client_id: Annotated[str, typer.Argument(help="The client id to remove.", show_default=False)],
     database: DatabaseUrl,
 ) -> None:
-    """Take a client off the list; it comes back when it is turned away again."""
+    """Remove a client from the list. It reappears if it is rejected again."""
     with identity_database(database) as stored:
         if not stored.unauthorized.remove(client_id):
             raise AdminError(f"{client_id} is not on the list: `sluicemq unauthorized list` shows it.")
-    tell(f"Took {client_id} off the list")
+    tell(f"Removed {client_id} from the list")
 
 
 @app.command()
 def clear(database: DatabaseUrl) -> None:
     """Empty the list."""
     with identity_database(database) as stored:
-        tell(f"Took {stored.unauthorized.clear()} off the list")
+        tell(f"Removed {stored.unauthorized.clear()} from the list")

@@ -36,12 +36,12 @@ from contracts.kafka_topics import DEFAULT_PREFIX
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084
-"""What clients expect, as of a gateway alone."""
+"""The same default as for a standalone gateway."""
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class StopRequested(BaseException):
-    """A signal asked for the end. It passes through all that is being waited for, as KeyboardInterrupt does."""
+    """Raised by a stop signal. Like KeyboardInterrupt, it interrupts waits and bypasses `except Exception`."""
 
 
 def up(
@@ -51,7 +51,7 @@ def up(
     port: Annotated[
         int,
         typer.Option(
-            min=0, max=65535, help="The first gateway's port; the others follow it. 0 takes free ports."
+            min=0, max=65535, help="The first gateway's port; the others follow it. 0 picks free ports."
         ),
     ] = 1883,
     ws_port: Annotated[
@@ -60,14 +60,12 @@ def up(
             "--ws-port",
             min=0,
             max=65535,
-            help="The same for MQTT over WebSocket.",
+            help="The first gateway's WebSocket port; the others follow it.",
             show_default=f"{WEBSOCKET_PORT}, or free ones with --port 0",
         ),
     ] = None,
     host: Annotated[str, typer.Option(help="Address that the gateways listen on.")] = "127.0.0.1",
-    data: Annotated[Path, typer.Option(help="Folder that keeps everything; made when it is missing.")] = Path(
-        "data"
-    ),
+    data: Annotated[Path, typer.Option(help="Data folder; created if missing.")] = Path("data"),
     partitions: Annotated[
         int | None,
         typer.Option(
@@ -75,54 +73,52 @@ def up(
             max=64,
             help="Partitions of the Kafka topic that all messages go through. With one, a client's"
             " messages stay in order across topics; with more, routing uses more cores.",
-            show_default="what the folder or cluster has; 1 for a new one",
+            show_default="the current count; 1 for a new cluster",
         ),
     ] = None,
     batch_seconds: Annotated[
         int | None,
-        typer.Option(min=5, help="Length of the router's batches.", show_default="the router's own"),
+        typer.Option(min=5, help="Length of the router's batches.", show_default="the router's default"),
     ] = None,
     store: Annotated[
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STORE",
-            help="Where messages for absent clients are kept: the URL of a Redis, SQLite or PostgreSQL.",
-            show_default="an own Valkey server",
+            help="Redis, SQLite or PostgreSQL URL of the session store, which queues messages for offline clients.",
+            show_default="an embedded Valkey server",
         ),
     ] = None,
     archive: Annotated[
         str | None,
-        typer.Option(metavar="DIR", help="Archive all messages there: a folder, or a URI that Spark knows."),
+        typer.Option(metavar="DIR", help="Archive all messages to this folder or Spark-supported URI."),
     ] = None,
     archive_format: Annotated[
-        ArchiveFormat, typer.Option(help="Files of Parquet, or a table of Delta Lake.")
+        ArchiveFormat, typer.Option(help="Parquet files or a Delta Lake table.")
     ] = ArchiveFormat.PARQUET,
     message_store: Annotated[
         str | None,
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
             metavar="URL",
-            help="Keep confirmed messages of QoS 1 and 2 there: the URL of an SQLite or PostgreSQL.",
+            help="Store acknowledged QoS 1 and 2 messages in this SQLite or PostgreSQL database.",
         ),
     ] = None,
-    statistics: Annotated[
-        bool, typer.Option(help="Whether what gateways count is kept in SQL, for charts.")
-    ] = True,
+    statistics: Annotated[bool, typer.Option(help="Store gateway statistics in SQL, for charts.")] = True,
     statistics_store: Annotated[
         str | None,
         typer.Option(
             envvar="SLUICEMQ_STATISTICS_STORE",
             metavar="URL",
-            help="Where: the URL of an SQLite or PostgreSQL.",
+            help="SQLite or PostgreSQL URL of the statistics store.",
             show_default="statistics.db in the data folder",
         ),
     ] = None,
-    kafka_port: Annotated[int, typer.Option(min=0, max=65535, help="Kafka's port. 0 takes a free one.")] = 0,
+    kafka_port: Annotated[int, typer.Option(min=0, max=65535, help="Kafka's port. 0 picks a free one.")] = 0,
     kafka_heap: Annotated[
-        int, typer.Option(min=256, help="MiB of Kafka's heap; thousands of applications need 1024.")
+        int, typer.Option(min=256, help="Kafka's heap in MiB; thousands of applications need 1024.")
     ] = HEAP_MIB,
     database: OptionalDatabaseUrl = None,
-    admin: Annotated[bool, typer.Option(help="Whether there are a web console and its API.")] = True,
+    admin: Annotated[bool, typer.Option(help="Serve the web console and HTTP API.")] = True,
     admin_port: Annotated[
         int | None,
         typer.Option(
@@ -134,7 +130,7 @@ def up(
     ] = None,
     spark_workers: Annotated[
         int,
-        typer.Option(min=0, max=16, help="Run router and sinks on a Spark cluster with so many workers."),
+        typer.Option(min=0, max=16, help="Run router and sinks on a Spark cluster with this many workers."),
     ] = 0,
     kafka: ExistingKafka = None,
     kafka_config: KafkaConfig = None,
@@ -153,7 +149,7 @@ def up(
 
     When it accepts clients it prints one line, `READY {json}`: `mqtt` (a list of node, host, port and websocket_port),
     `kafka` (the bootstrap servers), `kafka_config`, `topic_prefix`, `data`, `admin` (the web console's URL), and
-    `metrics` (a URL for each part). A part that dies is restarted. A later start on the same folder keeps its data.
+    `metrics` (a URL per component). Crashed components are restarted. Data persists in the data folder.
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
@@ -164,7 +160,7 @@ def up(
     if admin_port is None:
         admin_port = ADMINISTRATION_PORT if port else 0
     if admin and not can_administrate():
-        tell("There is no web console: install sluicemq[admin] to have one.")
+        tell("The web console is not installed: install sluicemq[admin] to enable it.")
         admin = False
     options = StackOptions(
         data,
@@ -201,19 +197,19 @@ def up(
         with embedded_stack(options, tell) as stack:
             print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
             if stack.administration:
-                tell_of_console(stack.administration, is_own=database is None)
+                announce_console(stack.administration, is_own=database is None)
             with watching_health(stack.connection, stack.topics.prefix, tell):
                 threading.Event().wait()
     except StopRequested:
         tell("Stopped.")
 
 
-def tell_of_console(administration: Administration, *, is_own: bool) -> None:
-    """Tell where the console is, and as long as there is no user, how to make the first one.
+def announce_console(administration: Administration, *, is_own: bool) -> None:
+    """Print the console's URL and, if there are no users, how to create the first.
 
     Args:
-        administration: Where it is.
-        is_own: Whether its database is the stack's own, whose URL nobody has set; another's may have a password in it.
+        administration: The console's URL and database.
+        is_own: Whether the stack created the database. Other URLs may contain a password and are not printed.
     """
     tell(f"The web console is at {administration.url}/")
     with identity_database(administration.database) as repositories:
@@ -221,16 +217,16 @@ def tell_of_console(administration: Administration, *, is_own: bool) -> None:
             return
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
     config = f" --config {shlex.quote(str(file))}" if (file := file_path()) else ""
-    tell(f"Nobody can log in yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
+    tell(f"No users exist yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
 
 
 def ready_line(stack: Stack) -> str:
-    """Return the line that says that a stack accepts clients."""
-    return f"READY {where_it_is(stack)}"
+    """The line that announces that the stack accepts clients."""
+    return f"READY {stack_json(stack)}"
 
 
-def where_it_is(stack: Stack) -> str:
-    """Return, as JSON, where a stack accepts clients, where its Kafka is, and its folder."""
+def stack_json(stack: Stack) -> str:
+    """The stack's addresses and data folder as JSON."""
     where = {
         "mqtt": [asdict(address) for address in stack.mqtt],
         "kafka": stack.kafka,
@@ -244,8 +240,8 @@ def where_it_is(stack: Stack) -> str:
 
 
 def request_stop(_number: int, _frame: FrameType | None) -> None:
-    """Raise StopRequested, once: the handler of what asks for the end."""
-    for number in STOP_SIGNALS:  # An impatient second Ctrl-C must not cut the clean stop short.
+    """Signal handler that raises StopRequested once."""
+    for number in STOP_SIGNALS:  # A second Ctrl-C must not interrupt the shutdown.
         signal.signal(number, signal.SIG_IGN)
     tell("Stopping …")
     raise StopRequested

@@ -1,4 +1,4 @@
-"""`sluicemq users`: who may use the administration."""
+"""`sluicemq users`: manage the users of the web console and HTTP API."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from admin.cli.secret_input import PasswordStdin, read_password
 from identity.roles import Role
 
 app = typer.Typer(
-    help="List, add and remove users of the administration. There is none, and no password, until the first is added.",
+    help="Manage users of the web console and HTTP API. There is no default user or password.",
     no_args_is_help=True,
 )
 
@@ -31,17 +31,17 @@ def list_users(database: DatabaseUrl) -> None:
         table.add_row(plain(user.name), user.role, point_in_time(user.created_at_ms))
     out.print(table)
     if not listed:
-        tell("There is nobody yet: `sluicemq users add NAME` adds the first user, and asks for a password.")
+        tell("No users exist yet: create the first with `sluicemq users add NAME`.")
 
 
 @app.command()
 def add(
     name: Name,
     database: DatabaseUrl,
-    role: Annotated[Role, typer.Option(help="What the user may do.")] = Role.ADMINISTRATOR,
+    role: Annotated[Role, typer.Option(help="The user's role.")] = Role.ADMINISTRATOR,
     password_stdin: PasswordStdin = False,
 ) -> None:
-    """Add a user; the password is asked for. The first one is added in the same way: none is there by default."""
+    """Add a user. Prompts for the password."""
     with identity_database(database) as stored:
         is_first = stored.users.count() == 0
         if is_first:
@@ -52,18 +52,18 @@ def add(
 
 @app.command()
 def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = False) -> None:
-    """Give a user another password, which is asked for."""
+    """Change a user's password. Prompts for the new one."""
     with identity_database(database) as stored:
         stored.users.set_password(name, read_password(from_stdin=password_stdin))
-    tell(f"{name} has another password now")
+    tell(f"Changed the password of {name}")
 
 
 @app.command()
 def role(name: Name, role: Annotated[Role, typer.Argument()], database: DatabaseUrl) -> None:
-    """Give a user another role."""
+    """Change a user's role."""
     with identity_database(database) as stored:
         stored.users.set_role(name, role)
-    tell(f"{name} is {role} now")
+    tell(f"Changed the role of {name} to {role}")
 
 
 @app.command()
@@ -72,4 +72,4 @@ def remove(name: Name, database: DatabaseUrl) -> None:
     with identity_database(database) as stored:
         stored.users.remove(name, even_last=True)
         left = stored.users.count()
-    tell(f"Removed {name}{'' if left else '; nobody can use the administration now'}")
+    tell(f"Removed {name}{'' if left else '; no users remain, so nobody can log in'}")

@@ -1,1 +1,1 @@
-"""The demonstration: real weather of two cities, published by devices on one gateway, checked at nine subscribers."""
+"""The demo: publishes weather readings of two cities and verifies their delivery to each subscriber."""

@@ -1,4 +1,4 @@
-"""An MQTT client for the demo: a thin asyncio shell around the sans-I/O core, as the gateway's is on the other side."""
+"""The demo's MQTT client: a thin asyncio wrapper around the sans-I/O core."""
 
 from __future__ import annotations
 
@@ -30,26 +30,26 @@ _LIMITS = ClientLimits(confirms_at_once=True)
 
 
 class ConnectionLostError(AdminError):
-    """A gateway refused or ended the connection."""
+    """The gateway rejected or closed the connection."""
 
 
 def new_session() -> Session:
-    """No flows yet, of a session that is to outlive its connections: for the first of them."""
+    """Create the empty client-side state of a persistent session."""
     return Session(_LIMITS.maximum_queued, _LIMITS.maximum_queued_bytes)
 
 
 class Client(asyncio.Protocol):
-    """A client; get a connected one from `connect`. Messages are acknowledged as they come, and go to `on_message`.
+    """An MQTT client; create one with `connect`. It acknowledges messages on receipt and passes them to `on_message`.
 
-    With a session, what it has published and seen no acknowledgement of does not fail with the connection: the next one
-    that is given the same session sends it again, and the futures are done when that is acknowledged.
+    With a session, unacknowledged publishes survive a lost connection: the session's next connection resends them,
+    and their futures complete on acknowledgement.
     """
 
     def __init__(self, connect: Connect, on_message: OnMessage, session: Session | None = None) -> None:
         self._loop = asyncio.get_running_loop()
         self._core = ClientConnection(connect, _LIMITS, session=session, now=self._loop.time())
-        self._goes_on = session is not None
-        self._is_deaf = False
+        self._is_persistent = session is not None
+        self._ignores_input = False
         self._on_message = on_message
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -58,9 +58,9 @@ class Client(asyncio.Protocol):
         self._pings: list[asyncio.Future[None]] = []
         self._name = connect.client_id
         self.connected: asyncio.Future[ConnAck] = self._loop.create_future()
-        """Done when the gateway has let the client in."""
+        """Completes when the gateway accepts the connection."""
         self.ended: asyncio.Future[int | None] = self._loop.create_future()
-        """Done when the connection is over, with the reason code if there is one."""
+        """Completes when the connection closes, with the reason code if there is one."""
 
     @classmethod
     async def connect(
@@ -71,11 +71,11 @@ class Client(asyncio.Protocol):
         on_message: OnMessage = lambda _message: None,
         session: Session | None = None,
     ) -> Client:
-        """Connect, and wait for the CONNACK; whoever gives up waiting leaves no connection behind.
+        """Connect and wait for the CONNACK. Cancellation closes the connection.
 
         Raises:
-            ConnectionLostError: The client was refused.
-            OSError: Nothing listens there.
+            ConnectionLostError: The gateway rejected the client.
+            OSError: The gateway is unreachable.
         """
         loop = asyncio.get_running_loop()
         _, client = await loop.create_connection(lambda: cls(packet, on_message, session), host, port)
@@ -88,7 +88,7 @@ class Client(asyncio.Protocol):
 
     @property
     def session(self) -> Session:
-        """The flows under way, for the session's next connection."""
+        """The in-flight state, to pass to the session's next connection."""
         return self._core.session
 
     async def subscribe(
@@ -97,24 +97,24 @@ class Client(asyncio.Protocol):
         """Subscribe, and wait for the SUBACK's reason codes.
 
         Raises:
-            ConnectionLostError: The connection is over.
+            ConnectionLostError: The connection is closed.
         """
-        return await self._asked(lambda: self._core.subscribe(subscriptions, properties))
+        return await self._request(lambda: self._core.subscribe(subscriptions, properties))
 
     async def unsubscribe(self, *filters: str) -> tuple[int, ...]:
         """Unsubscribe, and wait for the UNSUBACK's reason codes.
 
         Raises:
-            ConnectionLostError: The connection is over.
+            ConnectionLostError: The connection is closed.
         """
-        return await self._asked(lambda: self._core.unsubscribe(filters))
+        return await self._request(lambda: self._core.unsubscribe(filters))
 
-    async def _asked(self, ask: Callable[[], int]) -> tuple[int, ...]:
+    async def _request(self, send: Callable[[], int]) -> tuple[int, ...]:
         try:
-            packet_id = ask()
-        except LocalProtocolError as error:  # it ended since the caller looked
-            raise ConnectionLostError(f"{self._name} could not ask: {error}.") from None
-        return await self._answer(packet_id)
+            packet_id = send()
+        except LocalProtocolError as error:  # the connection closed after the caller checked
+            raise ConnectionLostError(f"{self._name} could not send the request: {error}.") from None
+        return await self._await_ack(packet_id)
 
     def publish(
         self,
@@ -124,10 +124,10 @@ class Client(asyncio.Protocol):
         retain: bool = False,
         properties: Properties = NO_PROPERTIES,
     ) -> asyncio.Future[int]:
-        """Publish; the result is the reason code of the acknowledgement, at QoS 0 the 0 that is there at once.
+        """Publish a message. The future has the acknowledgement's reason code; at QoS 0 it completes at once with 0.
 
         Raises:
-            ConnectionLostError: The connection is over, or the message too large for the gateway.
+            ConnectionLostError: The connection is closed, or the message is too large for the gateway.
         """
         done: asyncio.Future[int] = self._loop.create_future()
         outcome = self._core.deliver(OutgoingMessage(topic, payload, properties, tag=done), qos, retain)
@@ -149,19 +149,19 @@ class Client(asyncio.Protocol):
         await pong
 
     async def disconnect(self) -> None:
-        """Say DISCONNECT, and wait for the end."""
+        """Send DISCONNECT and wait for the connection to close."""
         self._core.disconnect()
-        self._react()
+        self._handle_events()
         await self.ended
 
     def drop(self) -> None:
-        """Cut the connection without a word."""
+        """Abort the connection without DISCONNECT."""
         if self._transport:
             self._transport.abort()
 
     def ignore(self) -> None:
-        """Take no notice of what comes any more, but of the end: what a client is to a network that has lost it."""
-        self._is_deaf = True
+        """Discard all further input to simulate a network failure. A close is still detected."""
+        self._ignores_input = True
 
     def pause_reading(self) -> None:
         """Read nothing more from the socket until `resume_reading`."""
@@ -169,11 +169,11 @@ class Client(asyncio.Protocol):
             self._transport.pause_reading()
 
     def resume_reading(self) -> None:
-        """Read again."""
+        """Resume reading from the socket."""
         if self._transport:
             self._transport.resume_reading()
 
-    # asyncio's side
+    # asyncio.Protocol callbacks
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the CONNECT."""
@@ -181,29 +181,29 @@ class Client(asyncio.Protocol):
         self._flush()
 
     def data_received(self, data: bytes) -> None:
-        """Bytes came."""
-        if self._is_deaf:
+        """Pass received bytes to the protocol core."""
+        if self._ignores_input:
             return
         self._core.receive_data(data, self._loop.time())
-        self._react()
+        self._handle_events()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - asyncio's signature
-        """The connection is gone; how makes no difference."""
+        """Signal EOF to the protocol core, whatever the cause."""
         self._core.receive_eof(self._loop.time())
         self._transport = None
-        self._react()
+        self._handle_events()
         if self._timer:
             self._timer.cancel()
         if not self.ended.done():
             self.ended.set_result(None)
 
-    async def _answer(self, packet_id: int) -> tuple[int, ...]:
+    async def _await_ack(self, packet_id: int) -> tuple[int, ...]:
         answer: asyncio.Future[tuple[int, ...]] = self._loop.create_future()
         self._waiting[packet_id] = answer
         self._flush()
         return await answer
 
-    def _react(self) -> None:
+    def _handle_events(self) -> None:
         for event in self._core.events_received():
             handle = _HANDLERS.get(type(event))
             if handle:
@@ -221,13 +221,13 @@ class Client(asyncio.Protocol):
     def _watch_deadline(self) -> None:
         now = self._loop.time()
         self._core.handle_timeout(now)
-        self._react()
+        self._handle_events()
         deadline = self._core.deadline()
         if deadline is not None and self._transport is not None:
             self._timer = self._loop.call_at(max(deadline, now + 0.1), self._watch_deadline)
 
     def _on_connack(self, event: ConnAckReceived) -> None:
-        if not self.connected.done():  # whoever waited may have been cancelled
+        if not self.connected.done():  # the waiter may have been cancelled
             self.connected.set_result(event.packet)
         self._watch_deadline()
 
@@ -236,7 +236,7 @@ class Client(asyncio.Protocol):
 
     def _on_suback(self, event: SubAckReceived | UnsubAckReceived) -> None:
         answer = self._waiting.pop(event.packet.packet_id)
-        if not answer.done():  # whoever waited may have been cancelled
+        if not answer.done():  # the waiter may have been cancelled
             answer.set_result(tuple(event.packet.reason_codes))
 
     def _on_completed(self, event: DeliveryCompleted) -> None:
@@ -254,7 +254,7 @@ class Client(asyncio.Protocol):
     def _on_ended(self, event: ConnectionEnded) -> None:
         reason = "" if event.reason_code is None else f" (reason {event.reason_code:#04x})"
         waiting: list[asyncio.Future[Any]] = [*self._waiting.values(), *self._pings]
-        if not self._goes_on:
+        if not self._is_persistent:
             waiting += self._published
         if not self.connected.done():
             waiting.append(self.connected)
@@ -263,7 +263,7 @@ class Client(asyncio.Protocol):
                 future.set_exception(
                     ConnectionLostError(f"The gateway ended {self._name}'s connection{reason}.")
                 )
-                future.exception()  # Whoever does not wait for this one has not missed anything.
+                future.exception()  # Mark it as retrieved: callers need not await every future.
         if not self.ended.done():
             self.ended.set_result(event.reason_code)
 

@@ -20,9 +20,9 @@ from admin.errors import AdminError
 
 _CITIES = {"seattle": "seattle-temps.csv", "san-francisco": "sf-temps.csv"}
 TOPICS = tuple(f"weather/{city}/temperature" for city in _CITIES)
-"""What the devices publish on, one topic a device."""
+"""One topic per device."""
 AVAILABLE = 17_000
-"""So many readings there are at least."""
+"""A lower bound on the number of readings."""
 
 
 @dataclass(frozen=True)
@@ -34,14 +34,14 @@ class Reading:
     time: str
     """Local time, `YYYY/MM/DD HH:MM`."""
     payload: bytes
-    """A JSON object; its number makes it unlike any other of the topic."""
+    """A JSON object, made unique within its topic by a sequence number."""
 
 
 def first_readings(count: int) -> list[Reading]:
-    """The first so many readings of all cities together, in the order of their times.
+    """The first `count` readings across all cities, in time order.
 
     Raises:
-        AdminError: The package with the data is not installed.
+        AdminError: vega_datasets is not installed.
     """
     folder = _data_folder()
     cities = [_read_city(folder / file, topic) for file, topic in zip(_CITIES.values(), TOPICS, strict=True)]
@@ -59,7 +59,5 @@ def _read_city(path: Path, topic: str) -> Iterator[Reading]:
 def _data_folder() -> Path:
     spec = importlib.util.find_spec("vega_datasets")
     if spec is None or not spec.submodule_search_locations:
-        raise AdminError(
-            "The demo replays data of the package vega_datasets: run `pip install sluicemq[demo]`."
-        )
+        raise AdminError("The demo needs the vega_datasets package: run `pip install sluicemq[demo]`.")
     return Path(spec.submodule_search_locations[0]) / "_data"

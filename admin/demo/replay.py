@@ -1,4 +1,4 @@
-"""The replay: devices on one gateway, nine subscribers on another, travellers, and every arrival noted."""
+"""Publishes readings on one gateway, and records their arrival at nine fixed subscribers and the roaming clients."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ from edge.mqtt.protocol import ProtocolVersion
 FILTERS = (TOPICS[0], "weather/+/temperature", "weather/#")
 """One of each kind: exact, `+` and `#`. They share no client, so nothing here depends on overlapping filters."""
 QOS = 2
-"""Of the devices: then each subscriber's own QoS is the one that its messages must have."""
-PATIENCE = 60.0
-"""Seconds without any arrival after which what is missing counts as lost; a restart of the router takes 20."""
+"""The publish QoS. At 2, each message must arrive at its subscription's QoS."""
+IDLE_TIMEOUT = 60.0
+"""Seconds without an arrival before missing messages count as lost; a router restart takes 20."""
 
 _RECONNECT_PAUSE = 0.3
 _END = b"end of the replay"
@@ -30,25 +30,25 @@ _END = b"end of the replay"
 _EVERYTHING = FILTERS[-1]
 
 Progress = Callable[[int, int, int], None]
-"""Told now and then: messages published, messages acknowledged, deliveries."""
+"""Called periodically with the counts of published, acknowledged and delivered messages."""
 
 
 @dataclass
 class Subscriber:
-    """A subscriber and what it has got so far."""
+    """A subscriber and the messages it has received."""
 
     filter: str
     qos: int
     client: Client | None = None
     arrivals: list[Arrival] = field(default_factory=list)
     open_topics: set[str] = field(default_factory=set)
-    """Those whose end has not come yet."""
+    """Topics whose end marker has not arrived."""
     complete: asyncio.Event = field(default_factory=asyncio.Event)
     last_at: float = 0.0
     note: str = ""
 
     def take(self, message: Publish) -> None:
-        """Note an arrival."""
+        """Record a received message."""
         self.last_at = time.perf_counter()
         if message.payload == _END:
             self.open_topics.discard(message.topic)
@@ -60,35 +60,35 @@ class Subscriber:
 
 @dataclass(frozen=True)
 class Journey:
-    """What a traveller does: a subscriber to everything at QoS 2, whose session outlives its connections."""
+    """The script of a roaming client, which subscribes to all readings at QoS 2 with a persistent session."""
 
     name: str
     """Its client id, which may make it an APPLICATION."""
     start: MqttAddress
     stages: Sequence[Stage]
-    tell: Callable[[str], None] = lambda _what: None
+    report: Callable[[str], None] = lambda _what: None
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """What the replay came to."""
+    """The result of a replay."""
 
     verdicts: list[Verdict]
-    """One a subscriber, by filter and QoS."""
+    """One per subscriber, ordered by filter and QoS."""
     published: int
     acknowledged: int
-    """So many of them did the gateway acknowledge."""
+    """Publishes that the gateway acknowledged."""
     seconds: float
     """From the first message to the last arrival."""
 
     @property
     def holds(self) -> bool:
-        """Whether every message was acknowledged, and every delivery is as it must be."""
+        """Whether every message was acknowledged and delivered correctly."""
         return self.acknowledged == self.published and all(verdict.holds for verdict in self.verdicts)
 
     @property
     def deliveries(self) -> int:
-        """Over all subscribers."""
+        """The total across all subscribers."""
         return sum(verdict.delivered for verdict in self.verdicts)
 
 
@@ -99,16 +99,16 @@ async def replay(
     subscribe_at: MqttAddress,
     progress: Progress = lambda _published, _acknowledged, _delivered: None,
     journeys: Sequence[Journey] = (),
-    patience: float = PATIENCE,
+    idle_timeout: float = IDLE_TIMEOUT,
 ) -> Outcome:
-    """Publish all readings, so many a second, and wait until every subscriber has got the end of every topic.
+    """Publish `rate` readings per second, and wait until every subscriber has each topic's end marker.
 
-    Each topic's last message is a mark; what the broker would deliver a second time or too late stands before it, since
-    a topic's order is kept. So nothing is waited for by the clock but what never comes.
+    Topics are ordered, so duplicates and late messages precede the marker. The timeout matters only if a marker or
+    an acknowledgement is lost.
 
     Raises:
-        ConnectionLostError: A gateway ended a connection other than a traveller's.
-        OSError: A gateway can't be reached.
+        ConnectionLostError: A gateway closed a connection other than a roaming client's.
+        OSError: A gateway is unreachable.
     """
     subscribers = [Subscriber(filter, qos) for filter in FILTERS for qos in (0, 1, 2)]
     milestones = Milestones()
@@ -124,17 +124,19 @@ async def replay(
             traveller = Traveller(journey.name, _EVERYTHING, 2, subscriber.take)
             travellers.append(traveller)
             await traveller.begin(journey.start)
-            travelling.append(asyncio.create_task(traveller.travel(journey.stages, milestones, journey.tell)))
+            travelling.append(
+                asyncio.create_task(traveller.travel(journey.stages, milestones, journey.report))
+            )
         devices = {topic: await _connect(topic.split("/")[1], publish_at) for topic in TOPICS}
         clients += devices.values()
 
-        def told(published: int, acknowledged: int, delivered: int) -> None:
-            milestones.tell(published)
+        def on_progress(published: int, acknowledged: int, delivered: int) -> None:
+            milestones.update(published)
             progress(published, acknowledged, delivered)
 
-        sent, acknowledgements = await _publish(readings, rate, devices, subscribers, told)
-        milestones.tell(len(sent))
-        await _wait_for_ends(subscribers, acknowledgements, patience)
+        sent, acknowledgements = await _publish(readings, rate, devices, subscribers, on_progress)
+        milestones.update(len(sent))
+        await _wait_for_ends(subscribers, acknowledgements, idle_timeout)
     finally:
         for task in travelling:
             task.cancel()
@@ -153,16 +155,16 @@ async def replay(
 
 
 def deliveries_of(readings: Sequence[Reading], travellers: int = 0) -> int:
-    """How many deliveries these readings make, over all subscribers."""
-    at_home = sum(3 for reading in readings for filter in FILTERS if matches(filter, reading.topic))
-    return at_home + travellers * len(readings)
+    """The expected number of deliveries across all subscribers."""
+    fixed = sum(3 for reading in readings for filter in FILTERS if matches(filter, reading.topic))
+    return fixed + travellers * len(readings)
 
 
 async def _connect(
     name: str, address: MqttAddress, on_message: Callable[[Publish], None] = lambda _message: None
 ) -> Client:
     packet = Connect(f"demo-{name}", ProtocolVersion.V5)
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + IDLE_TIMEOUT
     while True:
         try:
             return await Client.connect(address.host, address.port, packet, on_message)
@@ -189,16 +191,16 @@ async def _publish(
 ) -> tuple[list[Sent], list[asyncio.Future[int]]]:
     sent: list[Sent] = []
     acknowledgements: list[asyncio.Future[int]] = []
-    began_at = told_at = time.perf_counter()
+    began_at = reported_at = time.perf_counter()
     for number, reading in enumerate(readings):
         wait = began_at + number / rate - time.perf_counter()
-        # Sleeping is the pace; a message that is due already still lets arrivals in.
+        # Yield even when behind schedule, so that subscribers can receive.
         await asyncio.sleep(max(0.0, wait))
         now = time.perf_counter()
         sent.append(Sent(reading.topic, reading.payload, now))
         acknowledgements.append(devices[reading.topic].publish(reading.topic, reading.payload, QOS))
-        if now - told_at >= 0.1:
-            told_at = now
+        if now - reported_at >= 0.1:
+            reported_at = now
             progress(len(sent), sum(map(asyncio.Future.done, acknowledgements)), _delivered(subscribers))
     for topic, device in devices.items():
         device.publish(topic, _END, QOS)
@@ -210,13 +212,13 @@ def _delivered(subscribers: Sequence[Subscriber]) -> int:
 
 
 async def _wait_for_ends(
-    subscribers: Sequence[Subscriber], acknowledgements: Sequence[asyncio.Future[int]], patience: float
+    subscribers: Sequence[Subscriber], acknowledgements: Sequence[asyncio.Future[int]], idle_timeout: float
 ) -> None:
     ends = {asyncio.ensure_future(each.complete.wait()) for each in subscribers}
     waiting: set[asyncio.Future[Any]] = {*ends, *acknowledgements}
     before, now = None, (len(waiting), _delivered(subscribers))
     while waiting and before != now:
-        _, waiting = await asyncio.wait(waiting, timeout=patience)
+        _, waiting = await asyncio.wait(waiting, timeout=idle_timeout)
         before, now = now, (len(waiting), _delivered(subscribers))
     for end in ends:
         end.cancel()

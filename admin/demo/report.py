@@ -1,4 +1,4 @@
-"""What the demo shows: progress while it runs, and the closing table."""
+"""The demo's progress display and result table."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Column, Table
 
 from admin.demo.replay import Outcome
-from admin.demo.replay import Progress as Told
+from admin.demo.replay import Progress as OnProgress
 from admin.demo.verdict import Verdict
 
 _LINES = 5
-"""So many lines of progress where there is no terminal."""
+"""Progress lines to print when the output is not a terminal."""
 
 
 @contextmanager
-def shown_progress(console: Console, messages: int, deliveries: int) -> Iterator[Told]:
-    """Show how the replay gets on: three bars in a terminal, a few lines in a pipe."""
+def shown_progress(console: Console, messages: int, deliveries: int) -> Iterator[OnProgress]:
+    """Show the replay's progress: three bars in a terminal, a few lines in a pipe."""
     if not console.is_terminal:
         yield _lines(console, messages, deliveries)
         return
@@ -34,30 +34,30 @@ def shown_progress(console: Console, messages: int, deliveries: int) -> Iterator
             )
         ]
 
-        def tell(*numbers: int) -> None:
+        def update(*numbers: int) -> None:
             for task, number in zip(tasks, numbers, strict=True):
                 bars.update(task, completed=number)
 
-        yield tell
+        yield update
 
 
-def _lines(console: Console, messages: int, deliveries: int) -> Told:
-    told = 0
+def _lines(console: Console, messages: int, deliveries: int) -> OnProgress:
+    printed = 0
 
-    def tell(published: int, acknowledged: int, delivered: int) -> None:
-        nonlocal told
+    def update(published: int, acknowledged: int, delivered: int) -> None:
+        nonlocal printed
         fifths = published * _LINES // messages
-        if fifths > told or delivered == deliveries:
-            told = fifths
+        if fifths > printed or delivered == deliveries:
+            printed = fifths
             console.print(
                 f"published {published:,} of {messages:,}, acknowledged {acknowledged:,}, delivered {delivered:,}"
             )
 
-    return tell
+    return update
 
 
 def closing_table(outcome: Outcome) -> Table:
-    """Make the table, a row a subscriber."""
+    """The result table, with one row per subscriber."""
     right = {"justify": "right", "no_wrap": True}
     table = Table(
         Column("filter", no_wrap=True),
@@ -89,15 +89,15 @@ def _cells(verdict: Verdict) -> tuple[str, ...]:
 
 
 def closing_line(outcome: Outcome) -> str:
-    """Say in one line whether everything held."""
+    """The result in one line."""
     if outcome.holds:
         return (
-            f"All of it held: {outcome.published:,} messages published and acknowledged, {outcome.deliveries:,}"
+            f"All checks passed: {outcome.published:,} messages published and acknowledged, {outcome.deliveries:,}"
             f" deliveries in {outcome.seconds:.0f} s, each once, in order and intact."
         )
     failed = sum(not verdict.holds for verdict in outcome.verdicts)
     missing = sum(verdict.missing for verdict in outcome.verdicts)
     return (
-        f"It did NOT hold: {outcome.acknowledged:,} of {outcome.published:,} messages were acknowledged,"
-        f" {missing:,} deliveries are missing, and {failed} of {len(outcome.verdicts)} subscribers have a fault."
+        f"Checks FAILED: {outcome.acknowledged:,} of {outcome.published:,} messages were acknowledged,"
+        f" {missing:,} deliveries are missing, and {failed} of {len(outcome.verdicts)} subscribers failed."
     )

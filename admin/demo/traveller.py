@@ -1,4 +1,4 @@
-"""A client whose session outlives its connections: it goes offline, comes back elsewhere, and loses its gateway."""
+"""A roaming client with a persistent session: it goes offline, changes gateways and survives a gateway crash."""
 
 from __future__ import annotations
 
@@ -13,42 +13,42 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 
 _EXPIRY = 3_600
-"""Seconds for which its session outlives a connection: longer than any replay."""
-_PATIENCE = 20.0
-"""Seconds for a CONNACK before it asks again; after a gateway was killed its clients must wait up to nine."""
+"""Session expiry in seconds, longer than any replay."""
+_CONNACK_TIMEOUT = 20.0
+"""Seconds to wait for a CONNACK before retrying; clients of a killed gateway wait up to nine."""
 _PAUSE = 0.3
 
 
 @dataclass(frozen=True)
 class Stage:
-    """What happens when so much of the replay is published."""
+    """One step of a roaming client's script."""
 
     published: int
-    """Messages."""
+    """The number of published messages that triggers it."""
     gateway: MqttAddress | None
-    """Where the client is from then on; None: nowhere."""
-    told: str
-    """What to tell people."""
+    """The gateway to connect to; None to stay offline."""
+    description: str
+    """Printed when the stage starts."""
     first: Callable[[], object] | None = None
-    """Done before: it kills the gateway where the client is."""
+    """Kills the client's current gateway. If None, the client drops its connection instead."""
 
 
 class Milestones:
-    """How much is published, for those who wait for it."""
+    """An awaitable count of published messages."""
 
     def __init__(self) -> None:
         self.published = 0
         self._waiting: list[tuple[int, asyncio.Future[None]]] = []
 
-    def tell(self, published: int) -> None:
-        """So many messages are published."""
+    def update(self, published: int) -> None:
+        """Set the count and wake the waiters that it satisfies."""
         self.published = published
         for number, future in self._waiting:
             if number <= published and not future.done():
                 future.set_result(None)
 
     async def reached(self, published: int) -> None:
-        """Wait until so many messages are published."""
+        """Wait until the count reaches `published`."""
         if self.published < published:
             future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._waiting.append((published, future))
@@ -56,11 +56,11 @@ class Milestones:
 
 
 class Traveller:
-    """The client: a DEVICE, or an APPLICATION where the gateways know its name for one."""
+    """The roaming client: a DEVICE, unless the gateways classify its id as an APPLICATION."""
 
     def __init__(self, name: str, filter: str, qos: int, on_message: OnMessage) -> None:
         self.client: Client | None = None
-        """Its connection, as long as it has one."""
+        """The current connection, if any."""
         self._packet = Connect(
             name,
             ProtocolVersion.V5,
@@ -72,18 +72,18 @@ class Traveller:
         self._session = new_session()
 
     async def begin(self, gateway: MqttAddress) -> None:
-        """Connect for the first time, and subscribe, once and for all."""
+        """Connect and subscribe. Later connections rely on the session's subscription."""
         await self._connect(gateway)
         assert self.client is not None  # noqa: S101 - it is connected
         await self.client.subscribe(self._subscription)
 
     async def travel(
-        self, stages: Sequence[Stage], milestones: Milestones, tell: Callable[[str], None]
+        self, stages: Sequence[Stage], milestones: Milestones, report: Callable[[str], None]
     ) -> None:
-        """Go through all stages; each waits for its milestone."""
+        """Run each stage when its publish count is reached."""
         for stage in stages:
             await milestones.reached(stage.published)
-            tell(stage.told)
+            report(stage.description)
             client = self.client
             if client is not None:
                 if stage.first:
@@ -100,7 +100,7 @@ class Traveller:
             try:
                 self.client = await asyncio.wait_for(
                     Client.connect(gateway.host, gateway.port, self._packet, self._on_message, self._session),
-                    _PATIENCE,
+                    _CONNACK_TIMEOUT,
                 )
             except (ConnectionLostError, OSError, TimeoutError):
                 await asyncio.sleep(_PAUSE)

@@ -1,4 +1,4 @@
-"""The check: what a subscriber got against what it had to get. Pure; it can say no in each of five ways."""
+"""Compares the messages that a subscriber received with those expected. No I/O."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ class Sent:
     topic: str
     payload: bytes
     at: float
-    """When, in seconds on the clock that the arrivals are taken by."""
+    """Seconds, on the same clock as `Arrival.at`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A message as a subscriber got it."""
+    """A message as a subscriber received it."""
 
     topic: str
     payload: bytes
@@ -31,50 +31,50 @@ class Arrival:
 
 @dataclass(frozen=True)
 class Verdict:
-    """What became of one subscription."""
+    """The result for one subscription."""
 
     filter: str
     qos: int
     expected: int
-    """So many messages match the filter."""
+    """Messages that match the filter."""
     delivered: int
-    """So many of them came, each counted once."""
+    """Distinct expected messages received."""
     duplicates: int
-    """Arrivals of what had come before."""
+    """Repeated deliveries."""
     late: int
-    """First arrivals that came after a message which was published later on the same topic."""
+    """First deliveries that were out of order within their topic."""
     wrong: int
-    """Arrivals that are none of the messages: another topic, another payload, or another QoS."""
+    """Deliveries with an unexpected topic, payload or QoS."""
     latencies: Sequence[float] = field(default=(), repr=False)
     """Seconds from publishing to the first arrival, in ascending order."""
     note: str = ""
-    """What is special about the subscriber."""
+    """A label for the subscriber in the result table."""
 
     @property
     def missing(self) -> int:
-        """So many never came."""
+        """The number of messages never received."""
         return self.expected - self.delivered
 
     @property
     def holds(self) -> bool:
-        """Whether everything came, once, in order, unaltered, and nothing else did."""
+        """Whether exactly the expected messages arrived, once each, in order and intact."""
         return not (self.missing or self.duplicates or self.late or self.wrong)
 
     def latency(self, quantile: float) -> float:
-        """The latency in seconds that this part of all deliveries did not exceed; NaN where nothing came."""
+        """The latency quantile in seconds; NaN if nothing arrived."""
         if not self.latencies:
             return math.nan
         return self.latencies[max(0, math.ceil(quantile * len(self.latencies)) - 1)]
 
 
 def judge(filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arrival]) -> Verdict:
-    """Compare one subscriber's arrivals, in their order, with all that was published, in its order.
+    """Compare one subscriber's received messages with those published.
 
     Args:
-        filter: What it subscribed to.
-        qos: At which QoS everything must have come.
-        sent: All messages, those that the filter does not match too; no payload twice on one topic.
-        arrivals: All that the subscriber got.
+        filter: The subscription's filter.
+        qos: The expected QoS of every delivery.
+        sent: All messages in publish order, matching or not. Payloads must be unique within a topic.
+        arrivals: The received messages in order of arrival.
     """
     wanted = _numbered(filter, sent)
     highest: dict[str, int] = {}
@@ -98,7 +98,7 @@ def judge(filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arriva
 
 
 def _numbered(filter: str, sent: Iterable[Sent]) -> Mapping[tuple[str, bytes], tuple[int, float]]:
-    """Matching messages → their number within their topic, and when they were sent."""
+    """Map each matching (topic, payload) to its publish index and time."""
     return {
         (message.topic, message.payload): (number, message.at)
         for number, message in enumerate(sent)

@@ -1,4 +1,4 @@
-"""The administration as a part of the stack: `sluicemq admin`, with the web console and the API, as its own process."""
+"""Runs `sluicemq admin`, the web console and HTTP API, as a component of the stack."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
 
 STARTED = "LISTENING"
-"""The mark of an administration that answers, followed by JSON."""
+"""Printed, followed by JSON, when the server accepts connections."""
 _NEEDED = ("fastapi", "nicegui", "uvicorn")
 
 
 @dataclass(frozen=True)
 class Administration:
-    """Where the administration is, and the database that it and the gateways ask."""
+    """The admin server's address, and the database that it shares with the gateways."""
 
     host: str
     port: int
     database: str
-    """URL of the database of identity."""
+    """URL of the identity database."""
 
     @property
     def url(self) -> str:
-        """Where browsers and programs find it."""
+        """The server's base URL."""
         return f"http://{self._address}"
 
     @property
@@ -35,26 +35,26 @@ class Administration:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     def part(self, kafka: str, urls: Mapping[str, str | None]) -> Part:
-        """Describe it.
+        """Describe the server's process.
 
         Args:
             kafka: Bootstrap servers.
-            urls: Of other databases, by the names of the settings that name them; None where there is none.
+            urls: Store URLs by environment variable; None for a store that is not used.
         """
         command = [sys.executable, "-m", "admin", "admin", "--listen", self._address, "--kafka", kafka]
-        # URLs may have passwords in them; the environment is not in everybody's list of processes.
+        # URLs may contain passwords, so keep them off the command line.
         environment = {"PYTHONUNBUFFERED": "1", "SLUICEMQ_DATABASE": self.database}
         environment |= {name: url for name, url in urls.items() if url is not None}
         return Part("admin", command, marks=(STARTED,), environment=environment)
 
 
 def can_administrate() -> bool:
-    """Whether what `sluicemq[admin]` brings is installed."""
+    """Whether the `admin` extra is installed."""
     return all(find_spec(name) for name in _NEEDED)
 
 
 def administration_at(host: str, port: int, database: str) -> Administration:
-    """Say where an administration is to be, after a look whether it could be there; port 0 takes a free one.
+    """Check the admin server's port and database; port 0 picks a free one.
 
     Raises:
         UsageError: The port is in use, or the database cannot be opened.

@@ -1,11 +1,10 @@
-"""Class archives: what a JVM has loaded once, kept in the form in which the next one maps it (JEP 350).
+"""Creates class data sharing archives (JEP 350), which speed up the start of Kafka and Spark.
 
-Loading and verifying thousands of classes is most of what a starting Kafka and a starting Spark do; with an archive a
-start takes a third less CPU. An archive belongs to one Java and one class path, and its name says which. Where there is
-none, or it does not fit, a JVM starts without: nothing depends on them but time.
+Class loading and verification dominate their start-up; an archive saves a third of the CPU time. Each archive is
+named after its Java installation and class path. A JVM starts normally if its archive is missing or incompatible.
 
-Run as `python -m admin.stack.class_archives` (`make venv` does) it makes them, by one run of the broker and of the
-router over an empty topic.
+`python -m admin.stack.class_archives` (part of `make venv`) creates them by running the broker and the router once on
+an empty topic.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from admin.stack.spark_submit import class_path
 
 
 def main() -> int:
-    """Make the archives that are missing; what goes wrong is told, and is no failure."""
+    """Create the missing archives. A failure is only a warning."""
     wanted = [
         ("kafka", archive("kafka", KafkaBroker.class_path())),
         ("router", archive("router", class_path())),
@@ -33,7 +32,7 @@ def main() -> int:
     missing = [part for part, path in wanted if not path.exists()]
     if not missing:
         return 0
-    sys.stderr.write("Preparing quick starts of Kafka and Spark (a minute, once)\n")
+    sys.stderr.write("Building class archives to speed up Kafka and Spark (once, about a minute)\n")
     try:
         for part in missing:
             os.environ[MAKING_VARIABLE] = part
@@ -44,7 +43,7 @@ def main() -> int:
                 if part == "router":
                     train(Path(temporary) / "router", broker.bootstrap)
     except (AdminError, OSError, subprocess.SubprocessError) as error:
-        sys.stderr.write(f"Starts will take longer: {error}\n")
+        sys.stderr.write(f"Cannot build the class archives, so start-up will be slower: {error}\n")
         for _, path in wanted:
             with suppress(OSError):
                 path.unlink(missing_ok=True)

@@ -1,15 +1,15 @@
-"""The folder of one embedded stack: where each part keeps what it has, and the lock that makes it one stack's own.
+"""The layout and lock of an embedded stack's data folder.
 
-DIR/lock        held while a stack runs on DIR; contains the supervisor's process id
-DIR/cluster.json  the Kafka cluster and topic prefix that the stored offsets refer to
-DIR/logs/       one file a part
-DIR/kafka/      the broker's data and settings
-DIR/router/     the router's caches and scratch space; router2/ and so on for further routers
-DIR/sink/       the sinks' scratch space
-DIR/spark/      the Spark cluster's folders, where the stack has one
-DIR/valkey/     the embedded store's data
-DIR/identity.db users, credentials and who is blocked, where no other database is named
-DIR/statistics.db  what gateways have counted, over time
+DIR/lock           held while a stack runs on DIR; contains the supervisor's process id
+DIR/cluster.json   the Kafka cluster and topic prefix that the stored offsets refer to
+DIR/logs/          one file per component
+DIR/kafka/         the broker's data and settings
+DIR/router/        the router's caches and scratch space; router2/ and so on for further routers
+DIR/sink/          the sinks' scratch space
+DIR/spark/         the Spark cluster's folders, if the stack has one
+DIR/valkey/        the embedded store's data
+DIR/identity.db    the default identity database: users, credentials and blocked clients
+DIR/statistics.db  the history of the gateways' counters
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from pathlib import Path
 from admin.errors import AdminError, UsageError
 
 SECONDS_TO_CLEAR = 10.0
-"""After `kill -9` of a supervisor its watcher holds the lock until the last part is dead: it is worth waiting for."""
+"""How long to wait for the lock of a killed supervisor, whose reaper holds it until all components have exited."""
 
 
 @dataclass(frozen=True)
 class DataFolder:
-    """A folder that this process holds the lock of."""
+    """A data folder locked by this process."""
 
     path: Path
     lock: int
-    """The lock's file descriptor. Whoever inherits it keeps the folder locked."""
+    """The lock's file descriptor. A child that inherits it keeps the folder locked."""
 
     @property
     def kafka(self) -> Path:
@@ -63,7 +63,7 @@ class DataFolder:
 
     @property
     def sink_scratch(self) -> Path:
-        """The sinks' scratch space, which a new run does not need; each has its place where it writes."""
+        """The sinks' scratch space, which a new run does not need: each sink stores its offsets with its output."""
         return self.path / "sink" / "scratch"
 
     @property
@@ -78,27 +78,27 @@ class DataFolder:
 
     @property
     def statistics(self) -> str:
-        """URL of the embedded database of statistics."""
+        """URL of the embedded statistics store."""
         return f"sqlite:///{self.path / 'statistics.db'}"
 
     @property
     def identity(self) -> str:
-        """URL of the embedded database of identity."""
+        """URL of the embedded identity database."""
         return f"sqlite:///{self.path / 'identity.db'}"
 
     @property
     def logs(self) -> Path:
-        """The parts' log files."""
+        """The components' log files."""
         return self.path / "logs"
 
 
 @contextmanager
 def locked_data_folder(path: Path) -> Iterator[DataFolder]:
-    """Make the folder when it is missing, and hold its lock for the length of the block.
+    """Create the folder if needed, and lock it until the block exits.
 
     Raises:
-        UsageError: It cannot be made or written.
-        AdminError: A stack already runs on it.
+        UsageError: It cannot be created or written.
+        AdminError: Another stack is using it.
     """
     path = path.absolute()
     try:
@@ -114,7 +114,7 @@ def locked_data_folder(path: Path) -> Iterator[DataFolder]:
         os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
         yield DataFolder(path, lock)
     finally:
-        # A watcher that still clears up has its own copy of the descriptor, and with it the lock.
+        # A reaper that is still running holds the lock through its own copy of the descriptor.
         os.close(lock)
 
 
@@ -129,9 +129,7 @@ def _acquire(lock: int, path: Path) -> None:
                 raise AdminError(
                     f"A stack already runs on {path} (process {owner or 'unknown'}): stop it, or give another folder."
                 ) from None
-            time.sleep(
-                0.05
-            )  # flock can wait only for ever, and a dead supervisor's parts are gone in a moment.
+            time.sleep(0.05)  # flock has no timeout, so poll.
         else:
             return
 

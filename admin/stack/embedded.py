@@ -1,8 +1,7 @@
-"""The whole broker on one machine, for `sluicemq up`, the demo, tests and bench.
+"""The whole broker on one machine, for `sluicemq up`, the demo, tests and benchmarks.
 
-Kafka, the store, the router, the gateways, the sinks, the administration: each a process that is restarted when it
-dies. So are the master and the workers of a Spark cluster, where the router and the sinks are to run on one.
-An existing Kafka cluster can take the place of the embedded broker.
+Kafka, the store, the router, the gateways, the sinks, the admin server and an optional Spark cluster run as supervised
+processes. An existing Kafka cluster can replace the embedded broker.
 """
 
 from __future__ import annotations
@@ -59,46 +58,46 @@ _ROLE_POLL_SECONDS = 0.25
 
 @dataclass(frozen=True)
 class StackOptions:
-    """What a stack is to be like."""
+    """The configuration of a stack."""
 
     data: Path
     gateways: int = 2
     host: str = LOOPBACK
     port: int = 0
-    """Of the first gateway, the others follow it; 0 takes free ones."""
+    """The first of the gateways' consecutive TCP ports; 0 picks free ones."""
     websocket_port: int = 0
     """The same for MQTT over WebSocket."""
     kafka_port: int = 0
-    """0 takes a free one."""
+    """0 picks a free port."""
     kafka_heap: int = HEAP_MIB
-    """MiB of Kafka's heap."""
+    """Kafka's heap in MiB."""
     partitions: int | None = None
-    """Of `tbmq.msg.all`; None: what the folder or cluster has, else `default_partitions`."""
+    """Partitions of `tbmq.msg.all`; None: the existing count, or else `default_partitions`."""
     batch_seconds: int | None = None
     """Length of the router's batches; None leaves it to the router."""
     persistence: bool = True
-    """Whether there are a store and a sink, so that sessions outlive their connections."""
+    """Whether to run the session store and its sink, which persistent sessions need."""
     store: str | None = None
-    """The store's URL; None: a Valkey server of the stack's own."""
+    """The session store's URL; None: an embedded Valkey server."""
     archive: str | None = None
-    """Where all messages are archived: a path, or a URI that Spark knows; None: nowhere."""
+    """Path or Spark-supported URI of the message archive; None disables it."""
     archive_format: ArchiveFormat = ArchiveFormat.PARQUET
     message_store: str | None = None
-    """URL of the database of confirmed messages; None: there is none."""
+    """The message store's URL; None disables it."""
     statistics: bool = False
-    """Whether what gateways count is kept in SQL."""
+    """Whether to store gateway statistics in SQL."""
     statistics_store: str | None = None
-    """URL of the database of statistics; None: an SQLite file of the stack's own."""
+    """The statistics store's URL; None: an SQLite file in the data folder."""
     gateway_settings: Mapping[str, str] = field(default_factory=dict)
-    """Further settings of the gateways, by the names of environment variables that docs/configuration.md lists."""
+    """Extra gateway settings, by environment variable (docs/configuration.md)."""
     administration: bool = False
-    """Whether there is one: the web console and its API."""
+    """Whether to run the web console and HTTP API."""
     administration_port: int = 0
-    """0 takes a free one."""
+    """0 picks a free port."""
     database: str | None = None
-    """URL of the database of identity for gateways and administration; None: one of the stack's own, for these two."""
+    """The identity database's URL; None: an SQLite file in the data folder if `administration` is set."""
     spark_workers: int = 0
-    """Of a Spark standalone cluster that router and sinks run on; 0: each in a JVM of its own, without a cluster."""
+    """Workers of a Spark standalone cluster for the router and sinks; 0 runs them in local mode."""
     kafka: KafkaConnection | None = None
     """An existing cluster, from `KafkaConnection.load`; None: an embedded broker."""
     topic_prefix: str = DEFAULT_PREFIX
@@ -119,9 +118,9 @@ class StackOptions:
 
 @dataclass(frozen=True)
 class Stack:
-    """A running stack. Its parts are `kafka`, `valkey`, `router`, `sink`, `gw1`, `edge1`, `coordinator1` and so on.
+    """A running stack, with components named `kafka`, `valkey`, `router`, `sink`, `gw1`, `edge1`, `coordinator1` etc.
 
-    With a Spark cluster also `spark-master`, `spark-worker1` and so on.
+    A Spark cluster adds `spark-master`, `spark-worker1` and so on.
     """
 
     mqtt: list[MqttAddress]
@@ -132,11 +131,11 @@ class Stack:
     store: str | None = None
     """The store's URL; None without persistence."""
     statistics: str | None = None
-    """URL of the database with what gateways have counted; None where it is not kept."""
+    """The statistics store's URL; None if it is disabled."""
     metrics: Mapping[str, str] = field(default_factory=dict)
-    """By part, the URL of its metrics; `/health/ready` is beside it."""
+    """Metrics URLs by component. The same servers provide `/health/ready`."""
     administration: Administration | None = None
-    """Where the web console and the API are. The stack is ready before they are: `wait_ready("admin")`."""
+    """The admin server, which may still be starting: use `wait_ready("admin")`."""
     topics: KafkaTopics = field(default_factory=KafkaTopics)
     existing_kafka: KafkaConnection | None = None
     """The cluster, if it is not embedded; then there is no part `kafka`."""
@@ -177,46 +176,46 @@ class Stack:
                 self.supervisor.stop_part(name)
 
     def pid(self, part: str) -> int:
-        """The process id of a part: for `router` its JVM, whose child is the job's Python."""
+        """A component's process id. For `router` it is the JVM, the parent of the job's Python process."""
         return self.supervisor.pid(part)
 
     def kill(self, part: str) -> int:
-        """`kill -9` a part's process; the supervisor restarts it. Returns what `wait_restarted` wants."""
+        """SIGKILL a component, which the supervisor restarts. Return the count to pass to `wait_restarted`."""
         restarts = self.supervisor.restarts(part)
         os.kill(self.pid(part), signal.SIGKILL)
         return restarts
 
     def terminate(self, part: str) -> int:
-        """Like `kill`, with SIGTERM to the part and all that it has started."""
+        """Like `kill`, but send SIGTERM to the component's process group."""
         restarts = self.supervisor.restarts(part)
         self.supervisor.signal(part, signal.SIGTERM)
         return restarts
 
     def pause(self, part: str) -> None:
-        """SIGSTOP a part, with all that it has started."""
+        """Send SIGSTOP to a component's process group."""
         self.supervisor.signal(part, signal.SIGSTOP)
 
     def resume(self, part: str) -> None:
-        """SIGCONT a part, with all that it has started."""
+        """Send SIGCONT to a component's process group."""
         self.supervisor.signal(part, signal.SIGCONT)
 
     def restarts(self, part: str) -> int:
-        """How often a part has been restarted since the stack started."""
+        """A component's restart count."""
         return self.supervisor.restarts(part)
 
     def wait_restarted(self, part: str, restarts: int, seconds: float = 120.0) -> None:
-        """Wait until a part has been restarted more than so many times, and is ready again.
+        """Wait until a component's restart count exceeds `restarts` and it is ready again.
 
         Raises:
-            PartError: It was not in so many seconds.
+            PartError: The wait timed out.
         """
         self.supervisor.wait_for_restart(part, restarts, _ready_mark(part), seconds)
 
     def wait_ready(self, part: str, seconds: float = 120.0) -> None:
-        """Wait until a part's present run is ready.
+        """Wait until a component's current process is ready.
 
         Raises:
-            PartError: It was not in so many seconds, or died again and again.
+            PartError: The wait timed out, or the component keeps crashing.
         """
         self.supervisor.wait_for(part, _ready_mark(part), seconds)
 
@@ -235,17 +234,17 @@ def _ready_mark(part: str) -> str:
 def embedded_stack(
     options: StackOptions, on_event: Callable[[str], None] = lambda _event: None
 ) -> Iterator[Stack]:
-    """Run a stack: ready when the block begins, gone without a trace but its data when it has ended.
+    """Start a stack and wait until it is ready. Stop all its processes when the block exits; the data remains.
 
-    What can be checked is checked before anything is started.
+    Options are validated as far as possible before any process starts.
 
     Args:
-        options: What it is to be like.
-        on_event: Told, in one line each, how the start gets on, and of parts that die and are restarted.
+        options: The stack's configuration.
+        on_event: Called with one line for each start-up step and each restart.
 
     Raises:
         UsageError: The data folder or the store cannot be used, or a port is in use.
-        AdminError: A stack already runs on the folder; Java or the jars are missing; a part did not start.
+        AdminError: The folder is in use, Java or the jars are missing, or a component did not start.
     """
     if options.edges and not (options.gateways or options.coordinators):
         raise UsageError("Edges need a coordinator: give at least 1 for --gateways or --coordinators.")
@@ -293,7 +292,7 @@ def embedded_stack(
                 stack_kafka.connection, stack_kafka.topics.states, sinks, forget_others=broker is not None
             )
             if sinks:
-                # Last, and not waited for: nobody needs sinks to be quick, and their start takes CPU from all others.
+                # Start the sinks last and do not wait: clients work without them, and their start is CPU-heavy.
                 launcher.start(sink_part(data, bootstrap, sinks, cluster=cluster))
             stack = Stack(
                 mqtt,
@@ -367,7 +366,7 @@ def _administration(options: StackOptions, data: DataFolder) -> Administration |
 
 
 def _sinks(options: StackOptions, data: DataFolder, own_store: ValkeyServer | None) -> Sinks:
-    """Which sinks there are to be; raises UsageError where one could not write."""
+    """The sinks to run; raises UsageError if a store is unusable."""
     check_stores(options.store, options.message_store, options.statistics_store)
     return Sinks(
         own_store.url if own_store else options.store,
@@ -432,10 +431,10 @@ class _Launcher:
             supervisor.wait_for("valkey", valkey.STARTED, valkey.SECONDS_TO_START)
         self._start_nodes(mqtt, store, report)
         supervisor.wait_for("router", router.STARTED, router.SECONDS_TO_START)
-        report("The router's query runs")
+        report("The router is running")
         for address in mqtt:
             supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
-        report("Messages go round")
+        report("End-to-end routing works")
         for name in router_names(options.routers)[1:]:
             self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster, name))
             supervisor.wait_for(name, router.STARTED, router.SECONDS_TO_START)

@@ -11,11 +11,11 @@ from admin.stack.ports import free_ports, require_free
 from admin.stack.supervisor import Part
 
 LISTENING = "LISTENING"
-"""The mark of a gateway that accepts clients, followed by JSON."""
+"""Printed, followed by JSON, when a gateway accepts clients."""
 ROUTED = "ROUTED"
-"""The mark of a gateway whose probes came back through the router from every partition, followed by JSON."""
+"""Printed, followed by JSON, when a gateway's probes have returned through the router from every partition."""
 COORDINATING = "COORDINATING"
-"""The mark of a coordinator that has started, followed by JSON."""
+"""Printed, followed by JSON, when a coordinator has started."""
 SECONDS_TO_START = 180.0
 """A gateway is up in a second; its first probes wait for the router."""
 
@@ -27,9 +27,9 @@ class MqttAddress:
     node: str
     host: str
     port: int
-    """Of MQTT over TCP."""
+    """The TCP port."""
     websocket_port: int | None = None
-    """Of MQTT over WebSocket, where it is accepted."""
+    """None if WebSocket is disabled."""
 
 
 def gateway_part(
@@ -44,8 +44,8 @@ def gateway_part(
     Args:
         address: Where it accepts clients.
         kafka: Bootstrap servers.
-        store: The store's URL; with one it has sessions that outlive their connections.
-        settings: Further settings, by the names of environment variables that docs/configuration.md lists.
+        store: The store's URL; it enables persistent sessions.
+        settings: Extra settings, by environment variable (docs/configuration.md).
         role: `combined` or `edge`. An edge is not given the store.
     """
     command = [sys.executable, "-m", "admin", "gateway", "--node", address.node, "--kafka", kafka]
@@ -78,8 +78,8 @@ def gateway_addresses(
 
     Args:
         count: The number of combined gateways.
-        host: The address of all.
-        port: Of the first gateway, the others follow it; 0 takes free ones.
+        host: Their listen address.
+        port: The first of their consecutive TCP ports; 0 picks free ones.
         websocket_port: The same for MQTT over WebSocket.
         edges: The number of edges.
 
@@ -91,7 +91,7 @@ def gateway_addresses(
     wanted = [first + index for first in (port, websocket_port) if first for index in range(count)]
     if len(set(wanted)) < len(wanted):
         raise UsageError(
-            f"The ports for TCP from {port} on and those for WebSocket from {websocket_port} on"
+            f"The TCP ports from {port} and the WebSocket ports from {websocket_port}"
             f" overlap: with {count} gateways keep them {count} apart."
         )
     for one in wanted:

@@ -1,8 +1,7 @@
-"""The jars of the Kafka broker and of Spark's Kafka connector, in a cache that all clones of one user share.
+"""Downloads the jars of the Kafka broker and Spark's Kafka connector into a per-user cache.
 
-`ivy.xml` says which, and `ivy-delta.xml` those of Delta Lake; the ivy that PySpark ships fetches them. Run as
-`python -m admin.stack.jars` (`make venv` does) it makes sure that the former are there, and with the argument `delta`
-the latter too, so that no later start waits for a download. This module never imports PySpark.
+PySpark's bundled Ivy resolves `ivy.xml`, and `ivy-delta.xml` for Delta Lake. `python -m admin.stack.jars [delta]`
+fetches them in advance, as `make venv` does. This module never imports PySpark.
 """
 
 from __future__ import annotations
@@ -22,13 +21,13 @@ from admin.errors import AdminError, exit_status_of
 from admin.stack.java import find_java
 
 DESCRIPTION = Path(__file__).with_name("ivy.xml")
-_OF_DELTA = Path(__file__).with_name("ivy-delta.xml")
+_DELTA_DESCRIPTION = Path(__file__).with_name("ivy-delta.xml")
 ATTEMPTS = 3
-"""A download that breaks off is common, and ivy keeps what it already has: three tries get through a flaky network."""
+"""Downloads are often interrupted. Ivy keeps completed files, so retries get through a flaky network."""
 
 
 def home() -> Path:
-    """Return the folder for what is downloaded: SLUICEMQ_HOME, else `sluicemq` in the user's cache folder."""
+    """Return the download cache: SLUICEMQ_HOME, or else `sluicemq` in the user's cache folder."""
     if given := os.environ.get("SLUICEMQ_HOME"):
         return Path(given)
     cache = os.environ.get("XDG_CACHE_HOME")
@@ -36,18 +35,18 @@ def home() -> Path:
 
 
 def broker_jars() -> list[Path]:
-    """Return the class path of the Kafka broker, fetching it first where it is missing."""
+    """Return the Kafka broker's class path, downloading it if needed."""
     return sorted((ensure_jars() / "broker").glob("*.jar"))
 
 
 def connector_jars() -> list[Path]:
-    """Return the jars for `spark.jars`, fetching them first where they are missing."""
+    """Return the jars for `spark.jars`, downloading them if needed."""
     return sorted((ensure_jars() / "connector").glob("*.jar"))
 
 
 def delta_jars() -> list[Path]:
-    """Return the jars of Delta Lake, fetching them first where they are missing; only who wants it has them."""
-    return sorted((_ensure(_OF_DELTA, ("delta",)) / "delta").glob("*.jar"))
+    """Return the optional Delta Lake jars, downloading them if needed."""
+    return sorted((_ensure(_DELTA_DESCRIPTION, ("delta",)) / "delta").glob("*.jar"))
 
 
 def ensure_jars() -> Path:
@@ -59,11 +58,11 @@ def ensure_jars() -> Path:
     return _ensure(DESCRIPTION, ("broker", "connector"))
 
 
-def _ensure(description: Path, parts: Sequence[str]) -> Path:
-    """Return the folder with the parts that a description names.
+def _ensure(description: Path, confs: Sequence[str]) -> Path:
+    """Return the folder with the jars of these Ivy configurations.
 
-    The folder is named after the content of the description, so another version of it gets another folder, and is moved
-    to its name only when it is complete, so a download that was interrupted is never used.
+    Its name is a hash of the Ivy file, so each version has its own. It is renamed into place only when complete, so an
+    interrupted download is never used.
     """
     place = home() / "jars" / hashlib.sha256(description.read_bytes()).hexdigest()[:12]
     if place.is_dir():
@@ -71,10 +70,10 @@ def _ensure(description: Path, parts: Sequence[str]) -> Path:
     try:
         place.parent.mkdir(parents=True, exist_ok=True)
         with (place.parent / "lock").open("w") as lock:
-            # Whoever comes second, in another clone or process, waits here and then finds the work done.
+            # A concurrent process waits here, then finds the download complete.
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not place.is_dir():
-                _fetch(description, parts, place)
+                _fetch(description, confs, place)
     except OSError as error:
         raise unwritable_cache(error) from error
     return place
@@ -87,8 +86,8 @@ def unwritable_cache(error: OSError) -> AdminError:
     )
 
 
-def _fetch(description: Path, parts: Sequence[str], place: Path) -> None:
-    what = f"the jars of {' and '.join(parts)}"
+def _fetch(description: Path, confs: Sequence[str], place: Path) -> None:
+    what = f"the {' and '.join(confs)} jars"
     sys.stderr.write(f"Fetching {what} (once) into {place.parent}\n")
     with tempfile.TemporaryDirectory(dir=place.parent) as temporary:
         target = Path(temporary) / "new"
@@ -99,7 +98,7 @@ def _fetch(description: Path, parts: Sequence[str], place: Path) -> None:
             "-ivy",
             str(description),
             "-confs",
-            *parts,
+            *confs,
         ]
         command += [
             "-cache",
@@ -109,7 +108,7 @@ def _fetch(description: Path, parts: Sequence[str], place: Path) -> None:
         ]
         for _ in range(ATTEMPTS):
             done = subprocess.run(command, capture_output=True, text=True)
-            if done.returncode == 0 and all(any((target / part).glob("*.jar")) for part in parts):
+            if done.returncode == 0 and all(any((target / conf).glob("*.jar")) for conf in confs):
                 target.rename(place)
                 return
             shutil.rmtree(target, ignore_errors=True)
@@ -130,11 +129,11 @@ def _ivy() -> Path:
 
 
 def main() -> int:
-    """Fetch what is missing, print the sentence when that fails, and return the exit status."""
-    return exit_status_of(_wanted)
+    """Download the missing jars and return the exit status."""
+    return exit_status_of(_prefetch)
 
 
-def _wanted() -> None:
+def _prefetch() -> None:
     ensure_jars()
     if sys.argv[1:] == ["delta"]:
         delta_jars()

@@ -1,6 +1,6 @@
-"""Find the Java that runs Kafka and Spark, and say in one sentence what to install when there is none.
+"""Finds the Java installation for Kafka and Spark.
 
-Run as `python -m admin.stack.java` it does the check alone, before anything is installed: standard library only.
+`python -m admin.stack.java` runs the check before any package is installed, so import only the standard library.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ def java_version(java: str) -> int:
     """Return the major version of a `java` program; 8 for the old form `1.8`.
 
     Raises:
-        AdminError: It does not run, or does not tell its version.
+        AdminError: It does not run, or does not report its version.
     """
     try:
-        # `java -version` has written to stderr since ever.
+        # `java -version` writes to stderr.
         shown = subprocess.run(
             [java, "-version"], capture_output=True, text=True, check=True, timeout=60
         ).stderr
@@ -61,12 +61,12 @@ def parse_version(shown: str) -> int:
     """
     match = re.search(r'version "(?:1\.)?(\d+)', shown)
     if not match:
-        raise AdminError(f"Java does not tell its version: {_INSTALL}.")
+        raise AdminError(f"Cannot determine the Java version: {_INSTALL}.")
     return int(match[1])
 
 
 def main() -> int:
-    """Check, print the sentence when the check fails, and return the exit status."""
+    """Check for a suitable Java and return the exit status."""
     return exit_status_of(find_java)
 
 

@@ -1,6 +1,6 @@
 """The embedded Kafka: one broker in KRaft mode, in one small JVM, on the loopback address.
 
-Its data stays in its folder: a start on existing data goes on with it, also after `kill -9`, and on other ports too.
+Its data survives restarts, including `kill -9` and a change of ports.
 """
 
 from __future__ import annotations
@@ -21,13 +21,14 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 
 STARTED = "KAFKA STARTED"
-"""The mark of a broker that takes clients; log4j2.properties makes it of the broker's own last log line of a start."""
+"""Printed when the broker accepts clients; log4j2.properties derives it from Kafka's last start-up log line."""
 SECONDS_TO_START = 90.0
-"""It takes 3 s here; a broker that was killed with gigabytes of data first reads them through."""
+"""A start takes about 3 s, but log recovery after a crash may read gigabytes."""
 
 HEAP_MIB = 384
-"""Small enough for the whole stack to stay under 2 GiB; Kafka keeps its data in the page cache, not on the heap. But
-what it knows of each topic is there: with some thousands, as many applications have, it needs more."""
+"""Keeps the whole stack under 2 GiB. Kafka holds records in the page cache but per-topic state on the heap, so
+thousands of APPLICATION topics need more.
+"""
 _JAVA = (
     "-Xms64m",
     "-XX:+UseSerialGC",
@@ -45,17 +46,16 @@ advertised.listeners=PLAINTEXT://{host}:{port}
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
 log.dirs={log_dir}
-# Topics are created on purpose, with the settings that they must have, or not at all.
+# Topics must be created explicitly, with their required settings.
 auto.create.topics.enable=false
-# One broker: nothing to replicate, nobody to wait for.
+# One broker: no replication and no rebalance delay.
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 group.initial.rebalance.delay.ms=0
-# A broker that was killed may register again only when its old session has ended: 9 s by default, and nobody else would
-# take its place meanwhile.
+# A killed broker can register again only after its old session expires (9 s by default).
 broker.session.timeout.ms=3000
 broker.heartbeat.interval.ms=500
 # Readers wait for the open transaction of a killed gateway until the broker notices its timeout.
@@ -66,7 +66,7 @@ transaction.state.log.num.partitions=2
 share.coordinator.state.topic.num.partitions=2
 # The cleaner's default buffer, 128 MiB, would be a third of this heap.
 log.cleaner.dedupe.buffer.size=16777216
-# An MQTT broker's commands are small; what waits in the broker's queues is bounded well under the heap.
+# Requests are small, so this keeps the request queue well below the heap size.
 queued.max.requests=200
 num.network.threads=2
 num.io.threads=4
@@ -75,7 +75,7 @@ num.io.threads=4
 
 @dataclass(frozen=True)
 class KafkaBroker:
-    """Where a broker is, and how to start it."""
+    """An embedded broker's configuration."""
 
     data: Path
     """Its own folder: `kafka.properties` and `log/`."""
@@ -88,15 +88,15 @@ class KafkaBroker:
         """The address for clients, HOST:PORT."""
         return f"{LOOPBACK}:{self.port}"
 
-    def prepare(self, patience: float = 15.0) -> Part:
-        """Write the settings, format the folder when it is new, and return the part to be supervised.
+    def prepare(self, stop_timeout: float = 15.0) -> Part:
+        """Write the settings, format new storage, and describe the broker's process.
 
         Args:
-            patience: Seconds that the broker has for its end before it is killed.
+            stop_timeout: Seconds between SIGTERM and SIGKILL.
 
         Raises:
-            PartError: The folder could not be formatted.
-            AdminError: There is no Java, or the jars could not be fetched.
+            PartError: The storage could not be formatted.
+            AdminError: Java is missing, or the jars could not be downloaded.
         """
         self.data.mkdir(parents=True, exist_ok=True)
         log_dir = self.data / "log"
@@ -104,13 +104,13 @@ class KafkaBroker:
             host=LOOPBACK, port=self.port, controller_port=self.controller_port, log_dir=log_dir.absolute()
         )
         self._properties.write_text(settings)
-        # Written when all of the formatting is done: a start that was killed in the middle of it formats again.
+        # The marker is written last, so that an interrupted format is repeated.
         formatted = self.data / "formatted"
         if not formatted.exists():
             self._format()
             formatted.touch()
         command = broker_command(self._properties, self.heap_mib)
-        return Part("kafka", command, marks=(STARTED,), patience=patience)
+        return Part("kafka", command, marks=(STARTED,), stop_timeout=stop_timeout)
 
     def stored_partitions(self, topic: str) -> int:
         """A topic's partition count, from the folders `<topic>-<number>`; 0 if there is none. Works while stopped."""
@@ -130,8 +130,8 @@ class KafkaBroker:
         command = [*storage_command(self._properties), "--ignore-formatted", "--cluster-id", _cluster_id()]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
-            said = (done.stdout + done.stderr).strip().splitlines()[-1:]
-            raise PartError(f"Kafka's storage in {self.data} could not be formatted ({' '.join(said)}).")
+            output = (done.stdout + done.stderr).strip().splitlines()[-1:]
+            raise PartError(f"Kafka's storage in {self.data} could not be formatted ({' '.join(output)}).")
 
 
 def broker_command(properties: Path, heap_mib: int, *java_options: str) -> list[str]:
@@ -158,10 +158,10 @@ def _cluster_id() -> str:
 
 
 @contextmanager
-def running_kafka(data: Path, patience: float = 15.0) -> Iterator[tuple[KafkaBroker, Supervisor]]:
-    """Run one supervised broker on free ports; it is up when the block begins and gone when it has ended."""
+def running_kafka(data: Path, stop_timeout: float = 15.0) -> Iterator[tuple[KafkaBroker, Supervisor]]:
+    """Start one supervised broker on free ports, and stop it when the block exits."""
     broker = KafkaBroker(data, *free_ports(2))
-    part = broker.prepare(patience)
+    part = broker.prepare(stop_timeout)
     with Supervisor(data / "logs") as supervisor:
         supervisor.start(part)
         supervisor.wait_for("kafka", STARTED, SECONDS_TO_START)

@@ -1,4 +1,4 @@
-"""Where each part of a stack serves its metrics and health: on a free port of the loopback address."""
+"""Assigns each component of a stack a loopback port for its metrics and health endpoints."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from telemetry.settings import LISTEN_VARIABLE
 
 
 class MetricsPorts:
-    """A port for each part, for as long as the stack runs."""
+    """One port per component, stable across its restarts."""
 
     def __init__(self, parts: Iterable[str]) -> None:
-        """Find them; `parts` are names."""
+        """Pick a free port for each component name."""
         names = list(parts)
         self._ports = dict(zip(names, free_ports(len(names)), strict=True))
 
     @property
     def urls(self) -> dict[str, str]:
-        """By part, where its `/metrics` is."""
+        """The `/metrics` URLs by component."""
         return {name: f"{http_url((LOOPBACK, port))}/metrics" for name, port in self._ports.items()}
 
     def observed(self, part: Part) -> Part:
-        """The part, told where to serve them."""
+        """Add the metrics address to a component's environment."""
         address = f"{LOOPBACK}:{self._ports[part.name]}"
         return replace(part, environment={**part.environment, LISTEN_VARIABLE: address})

@@ -13,16 +13,15 @@ from admin.errors import UsageError
 LOOPBACK = "127.0.0.1"
 
 
-# Below what systems take for the near end of a connection that they open: those come and go by themselves, thousands
-# at a time, and one of them could have the port before the server that it was found for.
+# Below the ephemeral range, so that an outgoing connection cannot take a port before its server binds it.
 _POOL = range(20_000, 32_000)
 
 
 def free_ports(count: int) -> list[int]:
-    """Return so many different free TCP ports of the loopback address."""
+    """Return `count` distinct free TCP ports on the loopback address."""
     held: list[socket.socket] = []
     try:
-        for port in random.sample(_POOL, len(_POOL)):  # so that two seldom meet; no secret  # nosec B311
+        for port in random.sample(_POOL, len(_POOL)):  # random order makes collisions rare  # nosec B311
             with contextlib.suppress(OSError):
                 held.append(socket.create_server((LOOPBACK, port)))
             if len(held) == count:
@@ -37,7 +36,7 @@ def require_free(host: str, port: int) -> None:
     """Check that a server could listen on the port now.
 
     Raises:
-        UsageError: It could not: the port is in use, or not ours to use.
+        UsageError: The port is in use or not permitted.
     """
     try:
         # SO_REUSEADDR, which create_server sets, ignores what a stopped server left behind in TIME_WAIT.
@@ -49,6 +48,6 @@ def require_free(host: str, port: int) -> None:
             raise UsageError(
                 f"Port {port} on {host} is in use: stop what listens there, or give another port."
             ) from error
-        # socket words its own errors with the address in them; the plain reason reads better.
+        # socket's own message would repeat the address.
         reason = os.strerror(error.errno) if error.errno else str(error)
         raise UsageError(f"Cannot listen on {host}:{port} ({reason}): give another port.") from error

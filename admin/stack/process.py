@@ -1,4 +1,4 @@
-"""One run of a program: in a process group of its own, its output in a log file, its lines shown to a listener."""
+"""A child process in its own process group, whose output goes to a log file and a callback."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ SAFE_IMPORTS = {"PYTHONSAFEPATH": "1"}
 """Keeps the working directory and a script's own folder off `sys.path`, where a user's admin.py would be imported in
 place of our package. Unlike `python -P` it is inherited, so it reaches the Python processes that Spark starts."""
 MAX_LOG_BYTES = 16 << 20
-"""A log file that has grown to this is renamed to `.1`, so a part that complains for ever fills no disk."""
+"""Size at which a log file is rotated to `.1`, to bound disk usage."""
 
 
 class ChildProcess:
-    """A started program. Everything it starts itself stays in its process group and is killed with it."""
+    """A running program. Its descendants share its process group and are killed with it."""
 
     def __init__(
         self,
@@ -60,27 +60,27 @@ class ChildProcess:
         return self._process.pid
 
     def signal(self, number: signal.Signals) -> None:
-        """Send a signal to the program and all that it has started."""
+        """Send a signal to the process group."""
         try:
             os.killpg(self.pid, number)
         except ProcessLookupError:
             pass
 
     def wait(self) -> int:
-        """Wait for its end, kill what it left behind, and return its status (negative: the signal that killed it)."""
+        """Wait for the exit, kill remaining descendants, and return the status (negative for a signal)."""
         status = self._process.wait()
-        # A JVM may outlive the Python that it belongs to, or the other way round; half a part must not linger.
+        # A Spark job's JVM can outlive its Python process, and vice versa.
         self.signal(signal.SIGKILL)
         self._reaper.release(self.pid)
         self._reader.join()
         return status
 
-    def stop(self, patience: float) -> None:
-        """Ask it to end; kill it when it has not ended after so many seconds. Another thread is in `wait`."""
+    def stop(self, stop_timeout: float) -> None:
+        """Send SIGTERM, then SIGKILL after the timeout in seconds. Another thread must be in `wait`."""
         self.signal(signal.SIGTERM)
-        self.signal(signal.SIGCONT)  # One that was paused would not see the request.
+        self.signal(signal.SIGCONT)  # A stopped process cannot handle SIGTERM.
         try:
-            self._process.wait(patience)
+            self._process.wait(stop_timeout)
         except subprocess.TimeoutExpired:
             self.signal(signal.SIGKILL)
 

@@ -1,12 +1,10 @@
-"""Leave no process behind: a watcher that kills the stack's process groups when the supervisor is gone.
+"""Kills the stack's process groups when the supervisor exits, even after `kill -9`.
 
-The supervisor may be killed with `kill -9` and then cannot stop anything. So it starts this file as a program of its
-own, in a session of its own, and holds the other end of its standard input. Each line there is `+PGID` (a child was
-started) or `-PGID` (it is gone). When the pipe ends, however it came to that, what is left is killed with its children.
-A pipe works on every system, does not depend on which thread started a child (as PR_SET_PDEATHSIG does), and covers
-grandchildren.
+The supervisor runs this file in a separate session and writes to its stdin: `+PGID` when a child starts, `-PGID` when
+it exits. At EOF the reaper kills the remaining groups. Unlike PR_SET_PDEATHSIG, a pipe is portable, is independent of
+the thread that started the child, and covers grandchildren.
 
-The program imports little and runs isolated (`-I -S`), to cost few megabytes.
+To save memory, it imports little and runs isolated (`-I -S`).
 """
 
 from __future__ import annotations
@@ -20,13 +18,13 @@ from collections.abc import Iterable
 
 
 class Reaper:
-    """The supervisor's side: tell the watcher what to kill."""
+    """The supervisor's handle on the reaper process."""
 
     def __init__(self, keep_open: Iterable[int] = ()) -> None:
-        """Start the watcher.
+        """Start the reaper.
 
         Args:
-            keep_open: File descriptors that the watcher inherits and so holds until everything is dead (locks).
+            keep_open: File descriptors (locks) that it inherits and holds until all groups have exited.
         """
         self._process = subprocess.Popen(
             [sys.executable, "-I", "-S", __file__],
@@ -39,35 +37,35 @@ class Reaper:
 
     @property
     def pid(self) -> int:
-        """The watcher's process id."""
+        """The reaper's process id."""
         return self._process.pid
 
     def watch(self, group: int) -> None:
-        """From now on, kill this process group when the supervisor is gone."""
-        self._tell(f"+{group}\n")
+        """Register a process group to kill when the supervisor exits."""
+        self._send(f"+{group}\n")
 
     def release(self, group: int) -> None:
-        """Forget this process group: it is gone, and its number may be given to others."""
-        self._tell(f"-{group}\n")
+        """Unregister a process group that has exited, since its id may be reused."""
+        self._send(f"-{group}\n")
 
     def close(self) -> None:
-        """End the watcher, which kills what is still watched, and wait for it."""
+        """Make the reaper kill the remaining groups, and wait for it to exit."""
         if self._process.stdin:
             self._process.stdin.close()
         self._process.wait()
 
-    def _tell(self, line: str) -> None:
+    def _send(self, line: str) -> None:
         assert self._process.stdin is not None  # noqa: S101  (PIPE was asked for)
         try:
             self._process.stdin.write(line.encode())
             self._process.stdin.flush()
         except BrokenPipeError:
-            # Somebody killed the watcher. The stack runs on; only the protection against kill -9 is lost.
+            # The reaper was killed. The stack keeps running, without clean-up after kill -9.
             pass
 
 
 def _kill(group: int) -> bool:
-    """Send SIGKILL; tell whether the group still exists."""
+    """Send SIGKILL; return whether the group still exists."""
     try:
         os.killpg(group, signal.SIGKILL)
     except (ProcessLookupError, PermissionError):
@@ -76,11 +74,11 @@ def _kill(group: int) -> bool:
 
 
 def main() -> None:
-    """Read the pipe to its end, then kill."""
+    """Read stdin until EOF, then kill the registered groups."""
     groups: set[int] = set()
     for line in sys.stdin:
         (groups.add if line[0] == "+" else groups.discard)(int(line[1:]))
-    # They are not our children, so there is no waiting for them: look every 20 ms, for at most 10 s.
+    # waitpid works only on children, so poll every 20 ms for up to 10 s.
     for _ in range(500):
         groups = {group for group in groups if _kill(group)}
         if not groups:

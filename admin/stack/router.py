@@ -25,7 +25,7 @@ from kafkaio.connection import CONFIG_VARIABLE
 STARTED = "ROUTER STARTED"
 """The mark that the job prints when it routes or is ready as a standby."""
 SECONDS_TO_START = 180.0
-"""It takes about 10 s here; a machine that is busy with a first start of all parts may need several times that."""
+"""A start takes about 10 s, or several times that while all components start for the first time."""
 _SCRAPE_SECONDS = 2.0
 
 
@@ -61,7 +61,7 @@ def router_part(
     Args:
         data: Where the caches and the scratch space go.
         kafka: Bootstrap servers.
-        partitions: Of `tbmq.msg.all`; the job needs a task slot for each.
+        partitions: Partitions of `tbmq.msg.all`; the job needs a task slot for each.
         job_options: More options of routing/job.py.
         cluster: Where its tasks run; None: in its own JVM.
         name: Its part name and router id.
@@ -71,23 +71,23 @@ def router_part(
     """
     scratch, snapshots = (data.path / name / folder.name for folder in (data.scratch, data.snapshots))
     scratch.parent.mkdir(parents=True, exist_ok=True)
-    # What a run that was killed has left there, Spark never removes.
+    # Spark never cleans up after a killed run.
     shutil.rmtree(scratch, ignore_errors=True)
     command = _submit(scratch, slots_for(partitions), cluster)
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
-    return Part(name, command, marks=(STARTED,), environment=environment, patience=20.0)
+    return Part(name, command, marks=(STARTED,), environment=environment, stop_timeout=20.0)
 
 
 def slots_for(partitions: int) -> int:
-    """How many task slots the router needs for so many partitions of `tbmq.msg.all`."""
+    """The task slots that the router needs for this many partitions of `tbmq.msg.all`."""
     # Two generations of the query overlap at a rollover; each also reads the subscription table meanwhile.
     return 2 * partitions + 4
 
 
 def train(place: Path, kafka: str) -> None:
-    """Run the job over all that is there, which is next to nothing, so that its JVM can archive its classes.
+    """Run the job once on empty topics, so that its JVM can archive its classes.
 
     Raises:
         AdminError: The run failed.
@@ -106,7 +106,7 @@ def train(place: Path, kafka: str) -> None:
     }  # The broker is an embedded one.
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
     if done.returncode != 0:
-        raise AdminError(f"A run of the router to learn its classes failed ({done.stderr.strip()[-300:]}).")
+        raise AdminError(f"The router run for the class archive failed ({done.stderr.strip()[-300:]}).")
 
 
 def _submit(scratch: Path, slots: int, cluster: SparkCluster | None = None) -> list[str]:

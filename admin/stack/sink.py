@@ -14,27 +14,27 @@ from admin.stack.supervisor import Part
 from contracts.archive import ArchiveFormat
 
 STARTED = "SINK STARTED"
-"""The mark that the job shows when its queries run."""
+"""Printed when the job's queries are running."""
 SECONDS_TO_START = 180.0
-"""It takes about as long as the router, which starts at the same time."""
+"""A start takes about as long as the router's."""
 
 _HEAP = "480m"
-"""The least with which Spark starts. It stays mostly untouched: the young generation is kept small, below."""
+"""Spark's minimum. Most of it stays untouched, because `_JVM` keeps the young generation small."""
 _HEAP_OF_ARCHIVE = "1g"
-"""Each file that is being written holds a row group in memory, and a backlog has those of many hours."""
+"""Each open file buffers a row group, and a backlog opens files for many hours at once."""
 _JVM = "-XX:+UseSerialGC -Xms64m -Xmn48m -Xss2m"
-"""A batch passes through the heap a few MiB at a time; what a young generation is allowed, it uses."""
+"""A batch needs only a few MiB at a time, but the JVM fills whatever young generation it gets."""
 _FOR_PYTHON = "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=64m -XX:MaxMetaspaceSize=192m"
-"""Where the work is Python's, the second compiler would take more memory and CPU than it gives back."""
+"""When Python does the work, the C2 compiler costs more memory and CPU than it saves."""
 _FOR_ARCHIVE = "-XX:ReservedCodeCacheSize=128m -XX:MaxMetaspaceSize=320m"
 
 
 @dataclass(frozen=True)
 class Sinks:
-    """Which sinks there are to be, and where each writes; None: there is none."""
+    """The destination of each sink; None disables that sink."""
 
     store: str | None = None
-    """Of persistent sessions: its URL."""
+    """The session store's URL."""
     archive: str | None = None
     """A path or URI."""
     archive_format: ArchiveFormat = ArchiveFormat.PARQUET
@@ -44,12 +44,12 @@ class Sinks:
     """A database's URL."""
 
     def __bool__(self) -> bool:
-        """Whether there is one."""
+        """Whether any sink is enabled."""
         return any((self.store, self.archive, self.message_store, self.statistics))
 
     @property
     def urls(self) -> dict[str, str | None]:
-        """URLs by the names of the settings that name them."""
+        """The store URLs by environment variable."""
         return {
             "SLUICEMQ_STORE": self.store,
             "SLUICEMQ_MESSAGE_STORE": self.message_store,
@@ -58,22 +58,22 @@ class Sinks:
 
     @property
     def slots(self) -> int:
-        """Tasks at a time: one does for what is small, and each is a Python process more.
+        """Task slots. Each costs a Python process, and one is enough for the small sinks.
 
-        With a second one, a store does not wait for a backlog's archive.
+        A second keeps the session store from waiting behind an archive backlog.
         """
         return 2 if self.archive or self.message_store else 1
 
 
 def check_stores(store: str | None, message_store: str | None, statistics_store: str | None) -> None:
-    """Check that those that are given can be used, by their URLs.
+    """Check that each given store can be opened.
 
     Raises:
-        UsageError: There is no such store, or it does not answer.
+        UsageError: A URL is invalid, or its store is unreachable.
     """
     if not (store or message_store or statistics_store):
         return
-    # Here, not at the top: their libraries take half a second to load, for stores of others' own.
+    # Imported late: these libraries take half a second to load, and only external stores need the check.
     from stores import StoreError, open_store
     from stores.historical import StatisticsStore
     from stores.messages import MessageStore
@@ -101,7 +101,7 @@ def sink_part(
     Args:
         data: Where their scratch space goes.
         kafka: Bootstrap servers.
-        sinks: Which, and where each writes.
+        sinks: Their destinations.
         job_options: More options of sinks/several.py.
         cluster: Where their tasks run; None: in their own JVM.
 
@@ -109,7 +109,7 @@ def sink_part(
         AdminError: PySpark, the job, or its settings are not installed.
     """
     data.sink_scratch.parent.mkdir(parents=True, exist_ok=True)
-    # What a run that was killed has left there, Spark never removes.
+    # Spark never cleans up after a killed run.
     shutil.rmtree(data.sink_scratch, ignore_errors=True)
     settings = {
         **(cluster.settings(sinks.slots) if cluster else {"spark.master": f"local[{sinks.slots}]"}),
@@ -123,8 +123,7 @@ def sink_part(
     command += ["--kafka", kafka, *job_options]
     if sinks.archive:
         command += ["--archive", sinks.archive, "--archive-format", sinks.archive_format]
-    # A URL may have a password in it; an environment variable is not in everybody's list of processes.
-    # Empty where there is none, as this process may have inherited one.
+    # URLs may contain passwords, so keep them off the command line. An empty value masks an inherited one.
     environment = {**submit_environment(), **{name: url or "" for name, url in sinks.urls.items()}}
     environment |= cluster.environment() if cluster else {}
-    return Part("sink", command, marks=(STARTED,), environment=environment, patience=20.0)
+    return Part("sink", command, marks=(STARTED,), environment=environment, stop_timeout=20.0)

@@ -1,9 +1,8 @@
-"""A Spark standalone cluster on this machine: a master, workers, and what a job's submission to them needs.
+"""A Spark standalone cluster on this machine, and the settings to submit jobs to it.
 
-It is as on many machines: executors are processes of their own, which get the connector's jars and our wheel with the
-application. They have what each machine of a cluster must have: Java, Spark, and a Python with our dependencies.
-
-The master keeps what it knows in a folder, so a new one goes on with the workers and applications of the one before.
+As on a real cluster, executors are separate processes that receive the connector's jars and our wheel with the
+application. They need only Java, Spark and a Python with our dependencies.
+The master uses filesystem recovery, so workers and applications survive its restart.
 """
 
 from __future__ import annotations
@@ -20,33 +19,33 @@ from admin.stack.spark_submit import spark_class, spark_environment
 from admin.stack.supervisor import Part
 
 MASTER_STARTED = "I have been elected leader!"
-"""The mark of a master that takes workers and applications, or takes up those of the one before it."""
+"""Logged when the master starts to accept or recover workers and applications."""
 WORKER_STARTED = "Successfully registered with master"
-"""The mark of a worker that the master knows."""
+"""Logged when a worker has registered."""
 SECONDS_TO_START = 120.0
-"""Either takes 3 s here."""
+"""The master and the workers each start in about 3 s."""
 
 _LOG_STAMP = r"\d\d/\d\d/\d\d \d\d:\d\d:\d\d INFO \w+: "
-"""What Spark puts before each line of its log."""
+"""The prefix of Spark's log lines."""
 _DAEMON = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xms32m -XX:MaxMetaspaceSize=128m"
-"""Master and worker do next to nothing."""
+"""Minimal JVM settings: the master and worker daemons are mostly idle."""
 _EXECUTOR_HEAP = "480m"
-"""The least with which Spark starts."""
+"""Spark's minimum."""
 
 
 @dataclass(frozen=True)
 class SparkCluster:
-    """Where a cluster is, and how to start it."""
+    """An embedded Spark cluster's configuration."""
 
     data: Path
-    """Its own folder: what the master knows, and the executors' work."""
+    """Folder for the master's recovery state and the executors' work directories."""
     port: int
-    """The master's."""
+    """The master's port."""
     wheel: Path
-    """What executors have of ours."""
+    """The SluiceMQ wheel sent to executors."""
     workers: int = 2
     cores: int = 16
-    """Task slots of each worker; no core belongs to one."""
+    """Task slots per worker, independent of physical cores."""
 
     @property
     def url(self) -> str:
@@ -54,7 +53,7 @@ class SparkCluster:
         return f"spark://{LOOPBACK}:{self.port}"
 
     def master(self) -> Part:
-        """The master as a part to be supervised, after what an earlier run has left is cleared."""
+        """Clear the state of earlier runs and describe the master's process."""
         # Nothing in it outlives a stack: its applications and executors are gone.
         shutil.rmtree(self.data, ignore_errors=True)
         known = self.data / "master"
@@ -71,7 +70,7 @@ class SparkCluster:
         return Part("spark-master", command, (MASTER_STARTED,), environment, stamp=_LOG_STAMP)
 
     def worker(self, number: int) -> Part:
-        """A worker as a part to be supervised; its executors end with it."""
+        """Describe a worker's process; its executors exit with it."""
         place = self.data / f"worker{number}"
         place.mkdir(parents=True, exist_ok=True)
         command = [*spark_class("org.apache.spark.deploy.worker.Worker"), "--host", LOOPBACK]
@@ -81,20 +80,20 @@ class SparkCluster:
         return Part(f"spark-worker{number}", command, (WORKER_STARTED,), environment, stamp=_LOG_STAMP)
 
     def settings(self, slots: int) -> dict[str, str]:
-        """What a job's submission sets, besides spark-defaults.conf, to run here with so many task slots."""
+        """The settings, beyond spark-defaults.conf, that run a job on this cluster with `slots` task slots."""
         return {
             "spark.master": self.url,
             "spark.cores.max": str(slots),
             "spark.jars": ",".join(map(str, connector_jars())),
             "spark.submit.pyFiles": str(self.wheel),
-            # Spark forks Python from a module of ours before it puts an application's files on Python's path. They lie
-            # in the executor's working directory.
+            # Spark starts our Python daemon module before it adds --py-files to the path. The wheel is in the
+            # executor's working directory.
             "spark.executorEnv.PYTHONPATH": self.wheel.name,
             "spark.executor.memory": _EXECUTOR_HEAP,
         }
 
     def environment(self) -> dict[str, str]:
-        """Variables of a job's submission: its driver has no more of ours than executors have."""
+        """The environment that makes the driver use the same wheel as the executors."""
         return {"PYTHONPATH": str(self.wheel)}
 
 
@@ -104,6 +103,6 @@ def _daemon_environment() -> Mapping[str, str]:
         **spark_environment(),
         "SPARK_DAEMON_MEMORY": "128m",
         "SPARK_DAEMON_JAVA_OPTS": " ".join(filter(None, options)),
-        # Executors inherit it: they must find what they are sent, and not this clone.
+        # Executors inherit this, and must import from the wheel rather than from this clone.
         "PYTHONPATH": "",
     }

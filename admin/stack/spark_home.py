@@ -1,9 +1,8 @@
-"""Where the router's JVM finds Spark: PySpark's own folder, but with its Python part unzipped.
+"""Builds a SPARK_HOME that imports PySpark from the installed package instead of a zip.
 
-PySpark ships its Python part twice, as the installed package and as a zip in SPARK_HOME/python/lib, and Spark puts the
-zip in front. Python keeps no compiled form of what it imports from a zip, so each of the job's five Python processes
-compiled PySpark again: 1.5 s of CPU each, a fifth of the whole stack's start. This folder has links where the zips are
-expected, and they lead to the installed package.
+Spark puts the zips in SPARK_HOME/python/lib first on the path. Python caches no bytecode for zip imports, so each of a
+job's five Python processes would recompile PySpark: 1.5 s of CPU each, a fifth of the stack's start-up. This folder
+replaces the zips with symlinks to the installed package.
 """
 
 from __future__ import annotations
@@ -24,17 +23,17 @@ def spark_home(pyspark: Path) -> Path:
     Raises:
         AdminError: The cache folder is not writable.
     """
-    place = home() / "spark" / hashlib.sha256(str(pyspark).encode()).hexdigest()[:12]
-    library = place / "python" / "lib"
+    folder = home() / "spark" / hashlib.sha256(str(pyspark).encode()).hexdigest()[:12]
+    library = folder / "python" / "lib"
     try:
         library.mkdir(parents=True, exist_ok=True)
         for name in ("bin", "jars"):
-            _link(place / name, pyspark / name)
+            _link(folder / name, pyspark / name)
         for archive in (pyspark / "python" / "lib").glob("*.zip"):
             _link(library / archive.name, pyspark.parent)
     except OSError as error:
         raise unwritable_cache(error) from error
-    return place
+    return folder
 
 
 def _link(link: Path, target: Path) -> None:

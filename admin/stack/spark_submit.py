@@ -1,4 +1,4 @@
-"""`spark-submit` of one of our jobs from this machine: what the router and the sink have in common."""
+"""Builds the local `spark-submit` command for the router and the sinks."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def submit_command(
     embedded = {
         # The jars are on this machine already: nothing to resolve, which saves seconds of each start.
         "spark.jars.packages": "",
-        # On the class path, not in spark.jars: they lie here, so this JVM needs no copy of them.
+        # Not spark.jars, which would copy the local files.
         "spark.driver.extraClassPath": ":".join(map(str, [*connector_jars(), *further_jars])),
         "spark.local.dir": str(scratch),
         "spark.ui.enabled": "false",
@@ -75,7 +75,7 @@ def spark_environment(home: Path | None = None) -> dict[str, str]:
         "JAVA_HOME": str(Path(find_java()).resolve().parent.parent),
         "PYSPARK_PYTHON": sys.executable,
         "PYSPARK_DRIVER_PYTHON": sys.executable,
-        # A machine whose name does not resolve, or resolves to a network that is down, is no reason not to start.
+        # Start even if the host name does not resolve, or resolves to an interface that is down.
         "SPARK_LOCAL_IP": "127.0.0.1",
     }
 

@@ -38,7 +38,7 @@ class StackKafka:
     overrides: TopicOverrides
     is_embedded: bool
     default_partitions: int = DEFAULT_PARTITIONS
-    """Of `tbmq.msg.all`, if it does not exist and no count is required."""
+    """Partitions of `tbmq.msg.all`, if it does not exist and no count is required."""
     ordering_rules: OrderingRules | None = None
     """What the cluster must have; None accepts what it has."""
     max_packet_size: int = MAX_PACKET_BYTES

@@ -1,7 +1,7 @@
-"""Keep parts running: start them, restart one that dies, stop all of them in order.
+"""Starts components, restarts those that exit, and stops them in reverse order.
 
-A part tells how far it is by lines on its stdout that begin with a *mark* (`LISTENING {json}`). Nothing here knows what
-the parts are; `kafka`, `router` and `gateway` describe them.
+A component reports progress with output lines that start with a *mark* (`LISTENING {json}`). The supervisor is generic;
+modules such as `kafka`, `router` and `gateway` describe each component as a `Part`.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from admin.errors import PartError
 from admin.stack.process import ChildProcess
 from admin.stack.reaper import Reaper
 
-FIRST_PAUSE = 0.2
-"""Seconds before the first restart: short, since a part that was killed once starts well again."""
-LONGEST_PAUSE = 5.0
-"""The pause doubles up to this for a part that dies again and again, so that it takes no whole core."""
-LONG_ENOUGH = 30.0
-"""A part that has run for so many seconds has started well: its next restart is quick again."""
+INITIAL_BACKOFF = 0.2
+"""Seconds before the first restart; short, because it usually succeeds."""
+MAX_BACKOFF = 5.0
+"""The backoff doubles up to this, so that a crash loop does not occupy a core."""
+STABLE_SECONDS = 30.0
+"""Uptime after which the backoff resets."""
 MAX_FALSE_STARTS = 3
-"""Whoever waits for a part gives up when it has died so often before it got there."""
+"""`wait_for` fails if a component exits this many times before printing the mark."""
 
 
 @dataclass(frozen=True)
@@ -36,16 +36,16 @@ class Part:
     name: str
     command: Sequence[str]
     marks: Sequence[str] = ()
-    """What lines that tell of its progress begin with."""
+    """Prefixes of the output lines that report progress."""
     environment: Mapping[str, str] = field(default_factory=dict)
-    patience: float = 15.0
-    """Seconds from the request to stop until it is killed."""
+    stop_timeout: float = 15.0
+    """Seconds between SIGTERM and SIGKILL."""
     stamp: str = ""
-    """Regular expression of what the program's log puts before each line; a mark may stand behind it."""
+    """Regular expression for the log prefix to strip before matching marks."""
 
 
 class Supervised:
-    """A part and its present run. All but `run` belongs to the supervisor's condition."""
+    """A component and its current process, guarded by the supervisor's condition variable."""
 
     def __init__(self, part: Part) -> None:
         self.part = part
@@ -58,17 +58,17 @@ class Supervised:
 
 
 class Supervisor:
-    """Runs parts until `stop`, which also the end of its `with` block calls."""
+    """Runs components until `stop` or the end of its `with` block."""
 
     def __init__(
         self, logs: Path, locks: Iterable[int] = (), on_event: Callable[[str], None] = lambda _event: None
     ) -> None:
-        """Make one; nothing is started but its watcher.
+        """Start only the reaper.
 
         Args:
-            logs: Folder for the parts' log files.
-            locks: File descriptors to be held until the last part is dead.
-            on_event: Told, in one sentence, when a part has died and is restarted.
+            logs: Folder for the components' log files.
+            locks: File descriptors to hold until all components have exited.
+            on_event: Called with one line for each restart.
         """
         logs.mkdir(parents=True, exist_ok=True)
         self.logs = logs
@@ -87,30 +87,30 @@ class Supervisor:
 
     @property
     def names(self) -> list[str]:
-        """The parts, in the order in which they were started."""
+        """The components' names, in start order."""
         return list(self._parts)
 
     @property
     def reaper_pid(self) -> int:
-        """The process that kills all parts when this one is gone."""
+        """The id of the process that kills all components when this one exits."""
         return self._reaper.pid
 
     def start(self, part: Part) -> None:
-        """Start a part and keep it running."""
+        """Start a component and keep it running."""
         supervised = Supervised(part)
         with self._changed:
             self._parts[part.name] = supervised
         self._spawn(supervised)
         supervised.thread = threading.Thread(
-            target=self._keep, args=(supervised,), name=part.name, daemon=True
+            target=self._supervise, args=(supervised,), name=part.name, daemon=True
         )
         supervised.thread.start()
 
     def wait_for(self, name: str, mark: str, seconds: float) -> str:
-        """Wait until the part's present run has shown the mark; return what stands after it on the line.
+        """Wait until the component's current process prints the mark; return the rest of that line.
 
         Raises:
-            PartError: It did not in so many seconds, or died three times before it did.
+            PartError: The wait timed out, or the component exited `MAX_FALSE_STARTS` times.
         """
         supervised = self._parts[name]
         with self._changed:
@@ -126,11 +126,11 @@ class Supervisor:
             if failed
             else f"was not ready within {seconds:.0f} s"
         )
-        last = f" (it said last: {supervised.last_line[:300]})" if supervised.last_line else ""
-        raise PartError(f"The part {name} {what}{last}: see {self._log(supervised)}.")
+        last = f" (last output: {supervised.last_line[:300]})" if supervised.last_line else ""
+        raise PartError(f"Component {name} {what}{last}: see {self._log(supervised)}.")
 
     def wait_for_restart(self, name: str, restarts: int, mark: str, seconds: float) -> None:
-        """Wait until the part has been restarted more than so many times and its present run has shown the mark."""
+        """Wait until the restart count exceeds `restarts` and the current process has printed the mark."""
         supervised = self._parts[name]
         with self._changed:
             done = self._changed.wait_for(
@@ -138,65 +138,65 @@ class Supervisor:
             )
         if not done:
             raise PartError(
-                f"The part {name} was not back within {seconds:.0f} s: see {self._log(supervised)}."
+                f"Component {name} did not restart within {seconds:.0f} s: see {self._log(supervised)}."
             )
 
     def restarts(self, name: str) -> int:
-        """How often the part has been restarted."""
+        """The component's restart count."""
         with self._changed:
             return self._parts[name].restarts
 
     def pid(self, name: str) -> int:
-        """The process id of the part's present run."""
+        """The id of the component's current process."""
         with self._changed:
             process = self._parts[name].process
         assert process is not None  # noqa: S101  (`start` returns only after the first spawn)
         return process.pid
 
     def signal(self, name: str, number: signal.Signals) -> None:
-        """Send a signal to a part's present run and all that it has started."""
+        """Send a signal to the component's process group."""
         with self._changed:
             process = self._parts[name].process
         if process:
             process.signal(number)
 
     def stop(self) -> None:
-        """Stop all parts, the last started first, and the watcher. May be called again."""
+        """Stop all components in reverse start order, then the reaper. Idempotent."""
         for name in reversed(self.names):
             self.stop_part(name)
         self._reaper.close()
 
     def stop_part(self, name: str) -> None:
-        """Stop one part without restarting it. May be called again."""
+        """Stop one component without restarting it. Idempotent."""
         supervised = self._parts[name]
         supervised.stopping.set()
         if supervised.thread and not supervised.thread.is_alive():
             return  # its process id may have been reused
         if supervised.process:
-            supervised.process.stop(supervised.part.patience)
+            supervised.process.stop(supervised.part.stop_timeout)
         if supervised.thread:
             supervised.thread.join()
 
-    def _keep(self, supervised: Supervised) -> None:
-        pause = FIRST_PAUSE
+    def _supervise(self, supervised: Supervised) -> None:
+        backoff = INITIAL_BACKOFF
         while True:
             started_at = time.monotonic()
             assert supervised.process is not None  # noqa: S101  (`start` and the end of this loop spawn)
             status = supervised.process.wait()
             if supervised.stopping.is_set():
                 return
-            pause = FIRST_PAUSE if time.monotonic() - started_at > LONG_ENOUGH else pause
+            backoff = INITIAL_BACKOFF if time.monotonic() - started_at > STABLE_SECONDS else backoff
             with self._changed:
                 supervised.restarts += 1
                 supervised.reached.clear()
                 self._changed.notify_all()
             name = supervised.part.name
             self._on_event(
-                f"{name} ended ({_describe(status)}); restart {supervised.restarts} in {pause:g} s"
+                f"{name} ended ({_describe(status)}); restart {supervised.restarts} in {backoff:g} s"
             )
-            if supervised.stopping.wait(pause):
+            if supervised.stopping.wait(backoff):
                 return
-            pause = min(2 * pause, LONGEST_PAUSE)
+            backoff = min(2 * backoff, MAX_BACKOFF)
             self._spawn(supervised)
 
     def _spawn(self, supervised: Supervised) -> None:
@@ -205,15 +205,15 @@ class Supervisor:
             part.command,
             self._log(supervised),
             self._reaper,
-            lambda line: self._hear(supervised, line),
+            lambda line: self._on_line(supervised, line),
             part.environment,
         )
         with self._changed:
             supervised.process = run
-        if supervised.stopping.is_set():  # `stop` may have looked just before this run was there.
+        if supervised.stopping.is_set():  # A concurrent `stop` may have missed this process.
             run.signal(signal.SIGKILL)
 
-    def _hear(self, supervised: Supervised, line: str) -> None:
+    def _on_line(self, supervised: Supervised, line: str) -> None:
         with self._changed:
             if line.strip():
                 supervised.last_line = line.strip()

@@ -1,7 +1,6 @@
-"""SluiceMQ as one file: the wheel that executors on other machines are sent (`--py-files`).
+"""Builds the SluiceMQ wheel that is sent to Spark executors (`--py-files`).
 
-An executor has the Python packages that we depend on, and not ours; it puts what comes with an application on
-its path.
+Executors have our dependencies installed, but not SluiceMQ itself.
 """
 
 from __future__ import annotations
@@ -20,42 +19,49 @@ from admin.errors import AdminError
 SOURCE = Path(__file__).parents[2]
 """The clone, or where the packages are installed."""
 DESCRIPTION = ("setup.cfg", "pyproject.toml", "README.md", "spark-defaults.conf")
-"""What the packages' build needs besides them."""
+"""The files that the build needs besides the packages."""
 
 
-def build_wheel(place: Path) -> Path:
+def build_wheel(folder: Path) -> Path:
     """Build the wheel of this clone, without the network, and return its path.
 
     An installed package has no build files, so its modules are packed as they are, for `--py-files` only.
 
     Args:
-        place: Folder for it; wheels that it has already are removed.
+        folder: The output folder; existing wheels in it are deleted.
 
     Raises:
         AdminError: The build failed.
     """
-    place.mkdir(parents=True, exist_ok=True)
-    for old in place.glob("*.whl"):
+    folder.mkdir(parents=True, exist_ok=True)
+    for old in folder.glob("*.whl"):
         old.unlink()
     if not all((SOURCE / name).is_file() for name in DESCRIPTION):
-        return _pack_installed(place)
+        return _pack_installed(folder)
     with tempfile.TemporaryDirectory() as temporary:
-        # A copy: a build leaves files beside its sources, and would pack what an earlier one has left there.
+        # Build in a copy: setuptools leaves files beside the sources, and would include stale ones.
         source = Path(temporary) / "source"
         copy_sources(source)
         command = [sys.executable, "-P", "-m", "pip", "wheel", "--quiet", "--disable-pip-version-check"]
-        command += ["--no-index", "--no-deps", "--no-build-isolation", "--wheel-dir", str(place), str(source)]
+        command += [
+            "--no-index",
+            "--no-deps",
+            "--no-build-isolation",
+            "--wheel-dir",
+            str(folder),
+            str(source),
+        ]
         done = subprocess.run(command, capture_output=True, text=True)
-    built = sorted(place.glob("*.whl"))
+    built = sorted(folder.glob("*.whl"))
     if done.returncode != 0 or not built:
-        said = " ".join((done.stdout + done.stderr).split())[-300:]
-        raise AdminError(f"The wheel could not be built ({said}): pip install 'sluicemq[cluster]'.")
+        output = " ".join((done.stdout + done.stderr).split())[-300:]
+        raise AdminError(f"The wheel could not be built ({output}): pip install 'sluicemq[cluster]'.")
     return built[0]
 
 
-def _pack_installed(place: Path) -> Path:
+def _pack_installed(folder: Path) -> Path:
     installed = distribution("sluicemq")
-    wheel = place / f"sluicemq-{installed.version}-py3-none-any.whl"
+    wheel = folder / f"sluicemq-{installed.version}-py3-none-any.whl"
     with zipfile.ZipFile(wheel, "w", strict_timestamps=False) as packed:
         for file in installed.files or ():
             if ".." not in file.parts and file.suffix != ".pyc":
@@ -64,7 +70,7 @@ def _pack_installed(place: Path) -> Path:
 
 
 def copy_sources(target: Path) -> None:
-    """Copy the packages, and what their build needs, to a folder that is not there yet."""
+    """Copy the packages and build files to a new folder."""
     target.mkdir(parents=True)
     for name in DESCRIPTION:
         shutil.copy(SOURCE / name, target)
@@ -73,12 +79,12 @@ def copy_sources(target: Path) -> None:
 
 
 def packages() -> list[str]:
-    """The top-level packages, as setup.cfg has them."""
+    """The top-level packages listed in setup.cfg."""
     return [name.rstrip("*") for name in settings()["options.packages.find"]["include"].split()]
 
 
 def settings() -> configparser.ConfigParser:
-    """What setup.cfg says."""
+    """The parsed setup.cfg."""
     read = configparser.ConfigParser()
     read.read(SOURCE / "setup.cfg")
     return read

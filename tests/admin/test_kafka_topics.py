@@ -1,4 +1,4 @@
-"""Topics are made as contracts.kafka_topics says, and what is otherwise is named."""
+"""Topics are created as contracts.kafka_topics specifies, and differences are reported."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Figures and times in words."""
+"""Formatting of numbers and times."""
 
 from __future__ import annotations
 

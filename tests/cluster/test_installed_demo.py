@@ -35,7 +35,7 @@ def test_every_reading_is_delivered(secured_cluster, tmp_path):
     ]
 
     with installed.running("demo", *options, TMPDIR=str(tmp_path)) as demo:
-        assert any("The traveller goes offline" in line for line in demo.stdout)
+        assert any("The roaming device goes offline" in line for line in demo.stdout)
         secured_cluster.kill(BROKER)
         try:
             assert secured_cluster.password not in visible_text(demo.pid, tmp_path)

@@ -50,7 +50,7 @@ async def tracing(stack: Stack, *wanted: str) -> AsyncIterator[Steps]:
     assert process.stderr is not None
     output, errors = process.stdout, process.stderr
     try:
-        assert b"Ctrl-C ends it" in await within(errors.readline())
+        assert b"Ctrl-C to stop" in await within(errors.readline())
 
         async def step() -> dict[str, Any]:
             found: dict[str, Any] = json.loads(await within(output.readline()))

@@ -48,7 +48,7 @@ def test_kafka_and_the_database_are_brought_into_agreement(
 
 def test_what_cannot_be(admin: TestClient, played: PlayedParts) -> None:
     for given, says in (
-        ({"filter": "$share/g/a"}, "names a group"),
+        ({"filter": "$share/g/a"}, "includes a share group"),
         ({"filter": "a/#/b"}, "last level"),
         ({"filter": ""}, "empty"),
         ({"filter": "a", "partitions": 0}, "partitions"),

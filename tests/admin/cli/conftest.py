@@ -1,4 +1,4 @@
-"""What the tests of several sub-commands use."""
+"""Fixtures shared by the CLI tests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def sluicemq(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Cap
 
 @pytest.fixture(autouse=True)
 def log_of_all_tests() -> Iterator[None]:
-    """A command sets up its process' log, for which this process is not its own; afterwards all is as it was."""
+    """Restore the logging configuration, which commands change for the whole process."""
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     yield

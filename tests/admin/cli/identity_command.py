@@ -1,4 +1,4 @@
-"""Runs the sub-commands of identity as a script does, on a database of the test's own."""
+"""Runs the identity subcommands non-interactively on a temporary database."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from admin.cli.main import main
 
 @dataclass(frozen=True)
 class Result:
-    """What came of a command."""
+    """A command's exit status and output."""
 
     status: int
     out: str

@@ -9,7 +9,7 @@ from tests.admin.cli.identity_command import Command
 
 @pytest.fixture
 def acl(sluicemq: Command) -> Command:
-    """The command, with credentials `a` that may publish to their own, and `b` that may everything."""
+    """The command, with restricted credentials `a` and unrestricted credentials `b`."""
     sluicemq.works(
         "credentials add a --client-id c --publish own/${clientid}/.* --no-subscribe --no-password"
     )

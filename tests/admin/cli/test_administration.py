@@ -24,8 +24,8 @@ def environment(tmp_path: Path) -> dict[str, str]:
     return {**os.environ, "SLUICEMQ_DATABASE": f"sqlite:///{tmp_path}/identity.db"}
 
 
-def test_it_serves_until_it_is_told_to_end(environment: dict[str, str]) -> None:
-    """Also where no Kafka answers: what needs none goes on."""
+def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
+    """Routes that do not need Kafka work while it is unreachable."""
     metrics = f"127.0.0.1:{free_ports(1)[0]}"
     command = [
         sys.executable, "-m", "admin", "admin", "--listen", "127.0.0.1:0", "--kafka", "127.0.0.1:1",

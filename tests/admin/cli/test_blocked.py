@@ -36,7 +36,7 @@ def test_add_list_remove(sluicemq: Command) -> None:
     sluicemq.works(r"blocked add 10\..* --by address --pattern --until 2030-12-31T18:00:00+01:00")
     sluicemq.works("blocked add u --by username --until 2001-01-01")
     listed = sluicemq.works("blocked", "list").out
-    for text in ("bad", "makes noise", r"10\..*", "2030-12-31 17:00:00Z", "2001-01-01 00:00:00Z (over)"):
+    for text in ("bad", "makes noise", r"10\..*", "2030-12-31 17:00:00Z", "2001-01-01 00:00:00Z (expired)"):
         assert text in listed
     sluicemq.works("blocked", "tidy")
     sluicemq.works("blocked", "remove", "bad")
@@ -59,7 +59,7 @@ def test_for_a_time(sluicemq: Command, duration: str, seconds: int) -> None:
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [
-        ("add a --for 5", 2, "is no duration"),
+        ("add a --for 5", 2, "Invalid duration"),
         ("add a --for 5s --until 2030-01-01", 2, "give one of them"),
         ("add a --until tomorrow", 2, "is not a valid time"),
         ("add a --by address", 2, "is not an IP address"),
@@ -119,4 +119,4 @@ def test_unauthorized(sluicemq: Command) -> None:
     assert sluicemq.works("unauthorized", "list", "--limit", "1").out.count("192.0.2.7") == 1
     sluicemq.works("unauthorized", "remove", "c1\x1b[31m")
     assert "is not on the list" in sluicemq.fails("unauthorized", "remove", "c1", status=1)
-    assert sluicemq.works("unauthorized", "clear").err == "Took 2 off the list\n"
+    assert sluicemq.works("unauthorized", "clear").err == "Removed 2 from the list\n"

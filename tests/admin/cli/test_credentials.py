@@ -96,22 +96,22 @@ def test_another_password(sluicemq: Command) -> None:
     assert isinstance(after, ScramCredentials)
     assert before.verifiers != after.verifiers
     sluicemq.works("credentials add-x509 c --common-name c")
-    assert "by their certificate" in sluicemq.fails("credentials password c", status=2)
+    assert "with a certificate" in sluicemq.fails("credentials password c", status=2)
 
 
 def test_without_password(sluicemq: Command) -> None:
     sluicemq.works("credentials add guests --username guest --no-password")
-    assert "nothing" in sluicemq.works("credentials", "show", "guests").out
+    assert "authentication │ none" in sluicemq.works("credentials", "show", "guests").out
 
 
 def test_rules_by_names_that_the_credentials_do_not_fix(sluicemq: Command) -> None:
     added = sluicemq.works("credentials add a --username u --publish ${clientid}/${username} --no-password")
-    assert added.err.count("Mind: ") == 1
-    assert "for ${clientid} in its rules a client may give any name" in added.err
+    assert added.err.count("Warning: these credentials") == 1
+    assert "do not verify ${clientid}, so a client can choose any value" in added.err
     added = sluicemq.works("credentials add b --client-id b --subscribe ${username} --no-password")
-    assert "for ${username} in its rules there is no name, so they allow nothing" in added.err
+    assert "do not verify ${username}, so rules that use it allow nothing" in added.err
     added = sluicemq.works("credentials add-x509 c --common-name c --subscribe ${username}")
-    assert "Mind: " not in added.err
+    assert "Warning: these credentials" not in added.err
 
 
 def test_a_password_is_asked_for(sluicemq: Command, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -157,7 +157,7 @@ def with_one(sluicemq: Command) -> Command:
         ),
         ("add there --client-id d --password-stdin", 1, "credentials with that name"),
         ("add a --client-id d", 2, "There is no terminal to ask for the password"),
-        ("add a --client-id d --no-password --password-stdin", 2, "contradict each other"),
+        ("add a --client-id d --no-password --password-stdin", 2, "mutually exclusive"),
         ("add a --client-id d --publish ( --no-password", 2, "the pattern '(' is invalid"),
         ("add a --client-id d --publish x --no-publish --no-password", 2, "not both"),
         ("add a --client-id d --subscribe x --no-subscribe --no-password", 2, "not both"),
@@ -197,7 +197,7 @@ def test_import(with_one: Command) -> None:
     assert new.rules == Rules(("b", "c"), ())
 
 
-def test_import_of_what_cannot_be(with_one: Command) -> None:
+def test_an_invalid_import_is_rejected(with_one: Command) -> None:
     none = with_one.file("none.csv", "name,client_id,password", f"new,d,{SECRET}", "open,e,")
     error = with_one.fails("credentials", "import", none, status=2)
     assert "the credentials 'open' have no password" in error

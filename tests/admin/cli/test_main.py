@@ -1,4 +1,4 @@
-"""The command as a user meets it: help that reads well, errors in one sentence, exit statuses that tell."""
+"""The command's help, error messages and exit statuses."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_gateway_with_a_wrong_node(
     assert "node id 'a b'" in capsys.readouterr().err
 
 
-def test_gateway_listens_where_it_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> None:
     given: list[GatewayConfig] = []
     monkeypatch.setattr("admin.node.server.run", given.append)
     monkeypatch.setenv("LISTENER_TCP_ENABLED", "false")

@@ -65,11 +65,11 @@ def test_range(url: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
     ("words", "sentence"),
     [
         (["a/#/b"], "must be the last level"),
-        (["a", "--from", "yesterday"], "is no time"),
+        (["a", "--from", "yesterday"], "is not a valid time"),
         (["a", "--database", "redis://x"], "must begin with sqlite:/// or postgresql://"),
     ],
 )
-def test_what_cannot_be_is_told(
+def test_invalid_input_is_rejected(
     url: str,
     words: list[str],
     sentence: str,

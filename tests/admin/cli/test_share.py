@@ -19,18 +19,27 @@ from tests.conftest import LiveKafka
 run = CliRunner().invoke
 
 
-@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["mend"], ["remove"]])
+@pytest.mark.parametrize("words", [[], ["create"], ["list"], ["reconcile"], ["mend"], ["remove"]])
 def test_help(words: list[str]) -> None:
     shown = run(app, ["share", *words, "--help"])
     assert shown.exit_code == 0
     assert "$share//" not in shown.output  # a word in <> would be taken for markup
 
 
+def test_mend_is_a_hidden_alias_of_reconcile(sluicemq: Command) -> None:
+    listed = run(app, ["share", "--help"]).output
+    assert "reconcile" in listed
+    assert "mend" not in listed
+    command = sluicemq.without_database()
+    for name in ("reconcile", "mend"):
+        assert "no database to reconcile with" in command.fails(f"share {name}", status=2)
+
+
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        (["$share/g/a"], "names a group"),
-        (["$queue/a"], "names a group"),
+        (["$share/g/a"], "includes a share group"),
+        (["$queue/a"], "includes a share group"),
         (["a/#/b"], "# must be the last level"),
         (["a", "--topic-prefix", "a b"], "prefix"),
         (["a", "--properties", "x"], "topic property"),
@@ -104,17 +113,17 @@ class Sharing:
         return self.command.works(f"share {line}", *self.where)
 
     def listed(self) -> dict[str, tuple[str, str]]:
-        """Filter → partitions, and what is amiss."""
+        """Filter → (partitions, mismatch)."""
         rows = [line.split("│") for line in self("list").out.splitlines() if line.startswith("│")]
         return {row[1].strip(): (row[2].strip(), row[4].strip()) for row in rows}
 
     def make_topic(self, filter: str, partitions: int) -> None:
-        """Make its Kafka topic alone."""
+        """Create only the Kafka topic."""
         with topic_administration(self.kafka.bootstrap) as administration:
             administration.create([self.names.of_application_share(filter, partitions)])
 
     def lose_topic(self, filter: str) -> None:
-        """Remove its Kafka topic alone, if it is there, and wait until the broker tells of it no more."""
+        """Delete only the Kafka topic, if it exists, and wait until it leaves the metadata."""
         name = self.names.application_share(filter)
         with topic_administration(self.kafka.bootstrap) as administration:
             administration.remove(name)
@@ -128,7 +137,7 @@ def share(sluicemq: Command, kafka: LiveKafka, unique: Callable[[str], str]) -> 
 
 
 @pytest.mark.live
-def test_what_differs_is_told_and_mended(share: Sharing) -> None:
+def test_differences_are_listed_and_reconciled(share: Sharing) -> None:
     share("create a/+ --partitions 3")
     share("create a_b --partitions 2")
     assert share.listed() == {"a/+": ("3", ""), "a_b": ("2", "")}  # the name of a_b's topic is a hash
@@ -142,24 +151,24 @@ def test_what_differs_is_told_and_mended(share: Sharing) -> None:
         "late": ("5", "not in the database"),
         "?": ("1", "not in the database"),
     }
-    assert "share mend" in share("list").err
-    told = share.command("share mend", *share.where)
+    assert "share reconcile" in share("list").err
+    told = share.command("share reconcile", *share.where)
     assert (told.status, "hash" in told.err) == (1, True)
     share("create l_t")
     assert share.listed() == {"a/+": ("3", ""), "a_b": ("2", ""), "late": ("5", ""), "l_t": ("1", "")}
-    assert "no database" in share.command.without_database().fails("share mend", *share.where, status=2)
+    assert "no database" in share.command.without_database().fails("share reconcile", *share.where, status=2)
     assert share.command("share list", *share.where).out.count("?") == 2
 
 
 @pytest.mark.live
-def test_creating_and_removing_what_stands_in_one_of_the_two(share: Sharing) -> None:
+def test_create_and_remove_when_kafka_and_database_differ(share: Sharing) -> None:
     share("create a --partitions 3")
-    assert "3 partitions, not 2, and keeps them" in share("create a --partitions 2").err
+    assert "keeps its 3 partitions; --partitions 2 is ignored" in share("create a --partitions 2").err
     share.lose_topic("a")
     share("create a")  # with the partitions that the database has
     assert share.listed() == {"a": ("3", "")}
     share.lose_topic("a")
-    assert "where it had 3" in share("create a --partitions 2").err
+    assert "previously 3" in share("create a --partitions 2").err
     assert share.listed() == {"a": ("2", "")}
     share.lose_topic("a")
     share("remove a")

@@ -1,4 +1,4 @@
-"""`sluicemq status`: what it shows, and how it ends."""
+"""`sluicemq status`: output and exit status."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def shown(played: PlayedParts, width: int = 80) -> list[str]:
 
 
 def whole() -> PlayedParts:
-    """A cluster where all is well."""
+    """A healthy cluster."""
     played = PlayedParts()
     busy = replace(GATEWAY.messages, in_per_s=12_345.6)
     played.states.say(
@@ -59,7 +59,7 @@ def whole() -> PlayedParts:
 def test_all_is_well(width: int) -> None:
     lines = shown(whole(), width)
     text = " ".join(" ".join(lines).split())
-    for part in ("2 gateways", "all is well", "12.4 k messages/s", "4 connected of 9", "running, generation 4",
+    for part in ("2 gateways", "healthy", "12.4 k messages/s", "4 connected of 9", "running, generation 4",
                  "p50 2 ms, p99 3 ms", "5 messages"):  # fmt: skip
         assert part in text, part
     assert max(map(len, lines)) <= width
@@ -69,13 +69,13 @@ def test_all_is_well(width: int) -> None:
     assert ("300 MiB" in row) is (width >= 80)
 
 
-def test_what_is_amiss_stands_out() -> None:
+def test_problems_are_highlighted() -> None:
     played = whole()
     played.states.say(played.other("gw3"))
     played.states.clock.now += 50
     played.states.say(GATEWAY, replace(ROUTER, state="failed", last_failure="it \x1b[2J broke"))
     text = "\n".join(shown(played))
-    assert "needs a look" in text
+    assert "needs attention" in text
     assert "! Gateway gw3 has not reported for 50 s" in text
     assert "\x1b" not in text
     assert "50 s ago" in text
@@ -88,7 +88,7 @@ def test_roles_are_shown(width):
     lines = shown(played, width)
     text = " ".join(" ".join(lines).split())
     assert "2 gateways, 1 coordinator, 1 edge" in text
-    for part in ("all is well", "gw1 combined living 2", "edge1 edge living 2", "co1 coordinator living"):
+    for part in ("healthy", "gw1 combined living 2", "edge1 edge living 2", "co1 coordinator living"):
         assert part in text
     assert max(map(len, lines)) <= width
 
@@ -100,7 +100,7 @@ def test_numbers_are_short() -> None:
 
 
 def run(played: PlayedParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> tuple[int, str]:
-    """Run the command on a played cluster."""
+    """Run the command on a simulated cluster."""
 
     def opened(settings: ClusterSettings) -> object:
         assert (str(settings.kafka), settings.topic_prefix) == ("127.0.0.1:1", "tbmq")
@@ -115,7 +115,7 @@ def run(played: PlayedParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> 
 def test_once(monkeypatch: pytest.MonkeyPatch) -> None:
     exit_status, text = run(whole(), monkeypatch, "--once")
     assert exit_status == 0
-    assert "all is well" in text
+    assert "healthy" in text
 
 
 @pytest.mark.parametrize("state", [GATEWAY, ROUTER, SINK])
@@ -174,7 +174,7 @@ def test_json(monkeypatch: pytest.MonkeyPatch) -> None:
     played = whole()
     played.states.say(replace(ROUTER, state="failed"))
     exit_status, text = run(played, monkeypatch, "--json")
-    assert exit_status == 1  # something is amiss
+    assert exit_status == 1  # there are warnings
     found = json.loads(text)
     assert found["overview"]["nodes"]["living"] == 2
     assert found["overview"]["at_ms"] == round(1000 * NOW)

@@ -1,4 +1,4 @@
-"""`sluicemq trace`: what it takes, and how steps become a message's way."""
+"""`sluicemq trace`: its options, and the grouping of steps by message."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from admin.cli.main import app
 from admin.cli.trace import parse_seconds
-from admin.cli.trace_view import MOST_MESSAGES, TraceView
+from admin.cli.trace_view import MAX_MESSAGES, TraceView
 from admin.errors import UsageError
 
 
@@ -42,11 +42,11 @@ def shown(view: TraceView) -> str:
 
 
 @pytest.mark.parametrize("order", [[0, 1, 2, 3, 4], [2, 3, 0, 1, 4], [4, 3, 2, 1, 0]])
-def test_steps_become_one_way_whatever_comes_first(order: list[int]) -> None:
+def test_steps_are_grouped_in_any_arrival_order(order: list[int]) -> None:
     view = TraceView()
     for number in order:
         view.take(WAY[number])
-    assert len(view.ways) == 1
+    assert len(view.messages) == 1
     text = shown(view)
     kinds = ["received", "appended", "routed", "sent", "acknowledged"]
     assert sorted(kinds, key=text.index) == kinds
@@ -62,23 +62,23 @@ def test_a_remote_publish_joins_its_deliveries_by_its_id(order):
     for number in order:
         view.take(steps[number] | {"publish": "edge1-1"})
         assert f"message {'2:17' if 2 in order[: order.index(number) + 1] else 'edge1-1'} " in shown(view)
-    assert len(view.ways) == 1
+    assert len(view.messages) == 1
     assert "in the edge's uplink" in shown(view)
 
 
 def test_other_messages_are_apart_and_old_ones_make_room() -> None:
     view = TraceView()
-    for number in range(MOST_MESSAGES + 3):
+    for number in range(MAX_MESSAGES + 3):
         view.take(step("routed", 1.0, message=f"0:{number}", filter="#", kafka=record("x", 1)))
     view.take(step("sent", 2.0, message="0:1", client="c", left_out=4))
     text = shown(view)
-    assert len(view.ways) == MOST_MESSAGES + 3
+    assert len(view.messages) == MAX_MESSAGES + 3
     assert "message 0:2 " not in text
-    assert f"message 0:{MOST_MESSAGES + 2} " in text
+    assert f"message 0:{MAX_MESSAGES + 2} " in text
     assert "4 steps were omitted" in text
 
 
-def test_what_clients_chose_stays_text() -> None:
+def test_client_text_is_escaped() -> None:
     view = TraceView()
     view.take(step("sent", 1.0, message="0:1", client="[red]\x1b[2J") | {"topic": "[bold]x\x07"})
     text = shown(view)
@@ -104,6 +104,6 @@ def test_times() -> None:
         ["--client", "c", "--topic-prefix", "?"],
     ],
 )
-def test_what_is_wrong_is_told_before_kafka_is_asked(arguments: list[str]) -> None:
+def test_options_are_validated_before_connecting(arguments: list[str]) -> None:
     result = CliRunner().invoke(app, ["trace", "--kafka", "127.0.0.1:1", *arguments])
     assert isinstance(result.exception, UsageError)

@@ -28,11 +28,11 @@ pytestmark = [
 ]
 
 MARK = "TEST_RUN_MARK"
-"""A variable in the environment of a run: whatever it starts, however deep, has it too and can be found by it."""
+"""An environment variable that identifies all descendants of a run."""
 
 
 def processes(mark: str) -> set[int]:
-    """Return all living processes with this mark, but not those that are dead and only not yet collected."""
+    """Return the processes with this mark, except zombies."""
     found = set()
     for folder in Path("/proc").glob("[0-9]*"):
         try:
@@ -62,7 +62,7 @@ def first_run(administration: str) -> dict[str, bool]:
         try:
             return dict(httpx.get(f"{administration}/api/v1/session/first-run", timeout=120).json())
         except httpx.TransportError:
-            time.sleep(0.2)  # nothing tells that it listens; the test's timeout ends this
+            time.sleep(0.2)  # there is no event to wait for; the test's timeout bounds this
 
 
 @contextmanager

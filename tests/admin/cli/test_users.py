@@ -12,7 +12,7 @@ SECRET = "s3cret-pw"
 
 
 def may(sluicemq: Command, name: str, password: str) -> bool:
-    """Whether a user gets in."""
+    """Whether a user can log in."""
     database = open_database(sluicemq.url)
     try:
         return Users(database).authenticate(name, password) is not None
@@ -45,7 +45,7 @@ def test_from_first_to_last(sluicemq: Command) -> None:
     sluicemq.works("users", "password", "ann", "--password-stdin", stdin="another-password")
     assert not may(sluicemq, "ann", SECRET)
     assert may(sluicemq, "ann", "another-password")
-    assert "nobody can use" in sluicemq.works("users", "remove", "ann").err
+    assert "nobody can log in" in sluicemq.works("users", "remove", "ann").err
     assert not may(sluicemq, "ann", "another-password")
 
 
@@ -72,6 +72,6 @@ def test_roles(sluicemq: Command) -> None:
     assert "no administrator" in refused.err
     sluicemq.works("users", "add", "ann", "--password-stdin", stdin=SECRET)
     sluicemq.works("users", "add", "bob", "--role", "viewer", "--password-stdin", stdin=SECRET)
-    assert "bob is operator now" in sluicemq.works("users", "role", "bob", "operator").err
+    assert "role of bob to operator" in sluicemq.works("users", "role", "bob", "operator").err
     assert "operator" in sluicemq.works("users", "list").out
     assert "no administrator" in sluicemq.fails("users role ann viewer", status=1)

@@ -1,4 +1,4 @@
-"""Sessions that go on, and connections that are given up, with a server that says what it is told to say."""
+"""Session resumption and abandoned connections, against a scripted server."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ async def test_a_connection_that_is_ignored_brings_nothing_but_its_end() -> None
     assert len(client.session.inbound) == 0
 
 
-async def test_who_gives_up_waiting_leaves_no_connection_behind() -> None:
+async def test_a_cancelled_connect_closes_its_socket() -> None:
     ended = asyncio.Event()
 
     async def serve(raw: Raw) -> None:

@@ -1,4 +1,4 @@
-"""The demo's data are what they are said to be."""
+"""Loading the demo's data set."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_readings_come_in_the_order_of_time() -> None:
     assert times == sorted(times)
 
 
-def test_payloads_tell_themselves_apart() -> None:
+def test_payloads_are_unique() -> None:
     readings = first_readings(AVAILABLE)
     assert len({(reading.topic, reading.payload) for reading in readings}) == AVAILABLE
     assert json.loads(readings[0].payload) == {"number": 1, "time": "2010/01/01 00:00", "fahrenheit": 39.4}

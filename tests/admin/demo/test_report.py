@@ -24,25 +24,25 @@ def rendered(*verdicts: Verdict, acknowledged: int = 1000) -> str:
     return console.file.getvalue()
 
 
-def test_what_held() -> None:
+def test_report_of_a_successful_run() -> None:
     text = rendered(GOOD)
     assert "1,000 of 1,000 │ kept  │          0 │ intact  │    2.0 │   25.5" in text
-    assert "All of it held: 1,000 messages published and acknowledged, 1,000 deliveries in 5 s" in text
+    assert "All checks passed: 1,000 messages published and acknowledged, 1,000 deliveries in 5 s" in text
 
 
-def test_what_is_special_stands_beside_the_filter() -> None:
+def test_a_note_follows_the_filter() -> None:
     assert "a/+ (traveller)" in rendered(replace(GOOD, note="(traveller)"))
 
 
-def test_what_did_not_hold() -> None:
+def test_report_of_a_failed_run() -> None:
     text = rendered(GOOD, BAD)
     assert "998 of 1,000 │ 4 late │          3 │ 5 wrong" in text
-    assert "NOT hold" in text
-    assert "2 deliveries are missing, and 1 of 2 subscribers have a fault" in " ".join(text.split())
+    assert "Checks FAILED" in text
+    assert "2 deliveries are missing, and 1 of 2 subscribers failed" in " ".join(text.split())
 
 
 def test_an_acknowledgement_that_did_not_come_is_a_fault() -> None:
-    assert "NOT hold: 999 of 1,000" in rendered(GOOD, acknowledged=999)
+    assert "Checks FAILED: 999 of 1,000" in rendered(GOOD, acknowledged=999)
 
 
 def test_progress_in_a_pipe_is_a_few_lines() -> None:

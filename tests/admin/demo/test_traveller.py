@@ -1,4 +1,4 @@
-"""The traveller's milestones; its journey is made on a real stack in tests/live."""
+"""The roaming client's milestones; tests/live runs the client on a real stack."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ async def test_milestones() -> None:
     milestones = Milestones()
     waiting = [asyncio.ensure_future(milestones.reached(number)) for number in (10, 20)]
     await asyncio.sleep(0)
-    milestones.tell(9)
+    milestones.update(9)
     await asyncio.sleep(0)
     assert not any(one.done() for one in waiting)
-    milestones.tell(15)
+    milestones.update(15)
     await waiting[0]
     assert not waiting[1].done()
-    milestones.tell(25)
+    milestones.update(25)
     await waiting[1]
     await milestones.reached(25)

@@ -1,4 +1,4 @@
-"""The demo's check says yes to what is right, and no in each way in which a delivery can be wrong."""
+"""The demo's check accepts correct deliveries and detects each kind of fault."""
 
 from __future__ import annotations
 

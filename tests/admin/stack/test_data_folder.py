@@ -1,4 +1,4 @@
-"""One stack a folder, and a clear sentence for the second."""
+"""A data folder is locked by one stack; a second gets a clear error."""
 
 from __future__ import annotations
 

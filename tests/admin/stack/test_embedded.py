@@ -1,4 +1,4 @@
-"""The embedded stack's own promises: a stack is made as it was asked for."""
+"""The embedded stack applies and validates its options."""
 
 from __future__ import annotations
 

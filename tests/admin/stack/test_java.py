@@ -24,7 +24,7 @@ def test_parse_version(shown: str, version: int) -> None:
 
 
 def test_unknown_output() -> None:
-    with pytest.raises(AdminError, match="does not tell its version: install Java 17"):
+    with pytest.raises(AdminError, match="Cannot determine the Java version: install Java 17"):
         java.parse_version("command not found")
 
 

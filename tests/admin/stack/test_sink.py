@@ -28,7 +28,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
     until = time.monotonic() + 150
     while not holds():
         assert time.monotonic() < until
-        time.sleep(0.1)  # Neither stores nor folders tell anybody when they have changed.
+        time.sleep(0.1)  # Stores and folders have no change notifications.
 
 
 def archived(place: Path) -> list[bytes]:
@@ -105,7 +105,7 @@ def test_each_slot_is_a_process_more() -> None:
     assert Sinks(archive="there").slots == 2
 
 
-def test_jars_of_delta_lake_are_for_who_wants_them(tmp_path: Path) -> None:
+def test_delta_jars_are_only_used_for_delta_archives(tmp_path: Path) -> None:
     with locked_data_folder(tmp_path) as data:
         parquet, delta = (
             sink_part(data, "k:1", Sinks(archive="there", archive_format=form)).command

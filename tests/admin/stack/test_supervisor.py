@@ -76,7 +76,7 @@ def test_a_part_that_is_not_ready_in_time_is_reported(supervisor: Supervisor) ->
         supervisor.wait_for("a", "READY", 0.01)
 
 
-def test_events_tell_how_a_part_ended(tmp_path: Path) -> None:
+def test_events_report_the_exit_status(tmp_path: Path) -> None:
     events: list[str] = []
     told = threading.Event()
 
@@ -112,7 +112,7 @@ def test_stop_is_in_reverse_order_and_final(tmp_path: Path) -> None:
 @pytest.mark.parametrize("paused", [False, True])
 def test_a_part_that_does_not_listen_is_killed(tmp_path: Path, paused: bool) -> None:
     with Supervisor(tmp_path) as supervisor:
-        supervisor.start(Part("a", program(DEAF, READY, WAIT), marks=("READY",), patience=0.1))
+        supervisor.start(Part("a", program(DEAF, READY, WAIT), marks=("READY",), stop_timeout=0.1))
         supervisor.wait_for("a", "READY", 20)
         pid = supervisor.pid("a")
         if paused:
@@ -133,7 +133,7 @@ def test_what_a_part_has_started_ends_with_it(tmp_path: Path) -> None:
 
 
 def _is_zombie(pid: int) -> bool:
-    # In a container whose first process collects nobody, an orphan stays listed after its death.
+    # If a container's init process does not reap orphans, they remain as zombies.
     return ") Z " in Path(f"/proc/{pid}/stat").read_text()
 
 
