@@ -16,6 +16,9 @@ from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.reason_codes import ReasonCode
 
+_BURST = 2
+"""All publishers send this many at the same moment. Evenly spread, they cause enough Kafka transactions to saturate
+two cores, and a run then has time for few faults."""
 _ACCEPTED = (
     ReasonCode.SUCCESS,
     ReasonCode.NO_MATCHING_SUBSCRIBERS,
@@ -43,11 +46,12 @@ class Publisher(Roamer):
     async def publish(self) -> None:
         """Publish on each topic in turn, until the final drain."""
         options, turn = self._context.options, 0
-        await asyncio.sleep(self._choice.random() / options.rate)  # Spreads the publishers over the interval.
+        period = _BURST / options.rate
         while not self._context.draining.is_set():
-            if len(self.in_flight) < options.window:
+            for _ in range(min(_BURST, options.window - len(self.in_flight))):
                 turn += self.publish_next(*self.plan.topics[turn % len(self.plan.topics)])
-            await asyncio.sleep(1 / options.rate)
+            now = self._timeline.now()
+            await asyncio.sleep((round(now / period) + 1) * period - now)
 
     def publish_next(self, topic: str, qos: int) -> bool:
         """Publish a topic's next message; return False if there is no connection."""
