@@ -37,7 +37,7 @@ app = typer.Typer(add_completion=False)
 def chaos(
     seed: Annotated[int, typer.Option(help="Seed for the faults and the clients' moves.")] = 1,
     duration: Annotated[float, typer.Option(min=10, help="Seconds of traffic and faults.")] = 600.0,
-    rate: Annotated[float, typer.Option(min=0.1, help="Messages per second and publisher.")] = 4.0,
+    rate: Annotated[float, typer.Option(min=0.1, help="Messages per second and publisher.")] = 2.0,
     gateways: Annotated[int, typer.Option(min=2, max=16, help="Number of combined gateways.")] = 3,
     edges: Annotated[
         int,

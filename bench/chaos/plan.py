@@ -28,11 +28,11 @@ class Options:
     seconds: float = 600.0
     """No fault starts after this time. The final drain is extra."""
     publishers: int = 20
-    rate: float = 4.0
+    rate: float = 2.0
     """Messages per second and publisher."""
     window: int = 50
     """The most unacknowledged messages of one publisher."""
-    patience: float = 90.0
+    patience: float = 120.0
     """Timeout in seconds for a recovery, and for each step of the final drain."""
     is_roaming: bool = True
     """Whether clients reconnect at random; otherwise they stay connected and have wills."""

@@ -164,7 +164,8 @@ class Roamer(ABC):
         self._session = client.session
         present = client.connected.result().session_present
         self._record(f"CONNACK session_present={present:d}")
-        if self._is_persistent and self.visits and not present:
+        # Before the traffic starts, a new session may so far exist only at a spooling edge.
+        if self._is_persistent and not present and any(self._context.published.values()):
             self._timeline.violation(f"{self.name} lost its session at {self.node}")
         self.visits.append(Visit(self._attempts, self.node, self._timeline.now(), present))
         try:

@@ -15,7 +15,7 @@ from bench.chaos.timeline import Timeline
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
 
-OPTIONS = Options(rate=2.0, faults=["gateway:stall", "spool:offline-kill", "router:kill"])
+OPTIONS = Options(faults=["gateway:stall", "spool:offline-kill", "router:kill"])
 
 
 async def test_a_short_run(tmp_path):
