@@ -14,9 +14,8 @@
 # %% [markdown]
 # # 1. Messages and the record format
 #
-# Every MQTT message is one Kafka record: the topic name is the key, the payload is the value, and all else stands in
-# headers. Nothing is wrapped, so any Kafka client can read a message, and any can write one. This notebook needs no
-# Kafka: it makes records and reads them back. `docs/kafka-format.md` is the reference.
+# Every MQTT message is one Kafka record: the topic is the key, the payload is the value, and the rest is in headers.
+# This notebook encodes and decodes records without a broker. `docs/kafka-format.md` is the reference.
 
 # %%
 import pandas as pd
@@ -26,7 +25,7 @@ from contracts.publish_record import MessageProperties, PublishRecord, RouteHit,
 from contracts.routed_record import decode_id, encode_id
 
 # %% [markdown]
-# A thermometer in Oslo publishes at QoS 1, with MQTT 5's content type and a property of its own.
+# A thermometer publishes at QoS 1, with a content type and a user property.
 
 # %%
 reading = PublishRecord(
@@ -40,26 +39,26 @@ reading = PublishRecord(
 pd.DataFrame(encode_headers(reading), columns=["header", "value"])
 
 # %% [markdown]
-# Key, value and headers are all there is. Reading them gives the message again.
+# Decoding the key, value and headers restores the message.
 
 # %%
 record = (reading.topic.encode(), reading.payload, encode_headers(reading))
 decode(*record)
 
 # %% [markdown]
-# ## Who writes without a gateway
+# ## Publishing without a gateway
 #
-# Every header may be missing. A service that produces to `tbmq.msg.all` with any Kafka library publishes to MQTT
-# clients: what it leaves out has its default, here QoS 0 and no client id.
+# All headers are optional, so any Kafka producer can publish by writing to `tbmq.msg.inbox`. The defaults are QoS 0
+# and no client id.
 
 # %%
 decode(b"city/oslo/forecast", b"snow", [])
 
 # %% [markdown]
-# ## Pending routes travel along
+# ## Pending routes
 #
-# The router's table is as old as its generation. A coordinator that knows of a newer subscription that matches puts it
-# into the last header, so that the message finds its way from the moment of the SUBACK.
+# The router reloads its table periodically. A coordinator adds newer matching subscriptions to the last header, so
+# they work from their SUBACK on.
 
 # %%
 pending = PublishRecord(
@@ -68,17 +67,17 @@ pending = PublishRecord(
 encode_headers(pending)[-1]
 
 # %% [markdown]
-# ## One message has one name
+# ## Message ids
 #
-# Its place in `tbmq.msg.all` goes with it as the header `id`, so whoever gets it twice can tell.
+# The router adds the header `id`: the partition and offset in `tbmq.msg.all`. Consumers use it to drop duplicates.
 
 # %%
 encode_id(partition=2, offset=1234), decode_id(b"2:1234")
 
 # %% [markdown]
-# ## What cannot be read says why
+# ## Malformed records
 #
-# A reader passes over a malformed record and goes on with the next.
+# Decoding raises an error with the cause. Gateways skip such records.
 
 # %%
 try:

@@ -12,10 +12,10 @@
 # ---
 
 # %% [markdown]
-# # 2. How routing works, step by step
+# # 2. Routing, step by step
 #
-# Matching topics against filters with wildcards looks like a search. Here it is a join. This notebook takes the
-# router's plan apart on a table of five subscriptions; it needs Spark, and no Kafka.
+# The router matches topics to wildcard filters with a join. This notebook runs each step of its plan on five
+# subscriptions. It needs Spark, but no broker.
 
 # %%
 from operator import attrgetter
@@ -45,8 +45,8 @@ spark.sparkContext.setLogLevel("ERROR")
 # %% [markdown]
 # ## Shapes
 #
-# A filter's *shape* is its depth, the places of its `+`, and whether it ends in `#`. Five filters, but only three
-# shapes.
+# A filter's *shape* is its depth, the positions of its `+`, and whether it ends in `#`. The four wildcard filters
+# here have three shapes.
 
 # %%
 filters = ["city/oslo/temperature", "city/+/temperature", "port/+/temperature", "city/#", "+/+/rain"]
@@ -55,16 +55,15 @@ texts = [shape.text if (shape := shape_of(filter)) else None for filter in filte
 dict(zip(filters, texts, strict=True))
 
 # %% [markdown]
-# For each shape, a topic has exactly one filter that matches it. These are its *candidate keys*: all that could
-# match, however many subscriptions there are.
+# For each shape, at most one filter can match a topic. These filters are the topic's *candidate keys*.
 
 # %%
 list(candidate_keys("city/oslo/temperature", shapes))
 
 # %% [markdown]
-# ## The table
+# ## The route table
 #
-# One row for each filter and target. `gw1` and `gw2` are gateways; what their clients want in detail only they know.
+# Each row is a filter and a target, here the gateway `gw1` or `gw2`. The gateway fans out to its own clients.
 
 # %%
 nodes = ["gw1", "gw2", "gw2", "gw1", "gw2"]
@@ -77,7 +76,7 @@ routes.show(truncate=False)
 # %% [markdown]
 # ## The messages
 #
-# As Spark's Kafka source gives them.
+# They have the columns of Spark's Kafka source.
 
 # %%
 messages = [
@@ -94,28 +93,27 @@ records = spark.createDataFrame(
 )
 
 # %% [markdown]
-# ## Step 1: read the topic, and explode it into its candidates
+# ## Step 1: explode each topic into its candidate keys
 #
-# One row for the topic itself and one for each shape that it fits.
+# There is one row for the topic itself, and one for each shape that fits it.
 
 # %%
 candidates = explode_candidates(read_publishes(records), shapes)
 candidates.select("offset", "topic", "route_key").where(F.col("route_key").isNotNull()).show(truncate=False)
 
 # %% [markdown]
-# ## Step 2: an equi-join
+# ## Step 2: join with the table
 #
-# What has a row in the table goes on. The message about the ship has none, and ends here.
+# The ship's message matches no route, so it is dropped.
 
 # %%
 targets = join_routes(candidates, routes)
 targets.select("offset", "topic", "filter", "kind", "node").show(truncate=False)
 
 # %% [markdown]
-# ## Step 3: an address for each
+# ## Step 3: address the output
 #
-# `route` is all of it, as the router runs it: the same function over a table, a micro-batch or a stream in real
-# time. One record for each message, filter and gateway.
+# `route` is the whole plan, for batches and streams alike. It returns one Kafka record per message, filter and gateway.
 
 # %%
 routed = route(records, routes, shapes, KafkaTopics(), generation=1)
@@ -124,7 +122,7 @@ routed.select("topic", F.col("value").cast("string"), F.col("headers.key").alias
 )
 
 # %% [markdown]
-# The plan has native expressions only: no Python sees a message, and the table is broadcast, so nothing is shuffled.
+# The plan has only native expressions and a broadcast join: no Python per message, and no shuffle.
 
 # %%
 routed.explain()

@@ -12,10 +12,9 @@
 # ---
 
 # %% [markdown]
-# # 3. Live routes and fan-out on a running broker
+# # 3. Live routes and fan-out
 #
-# The subscription table of a running broker is a DataFrame. `make notebooks` starts a broker, and tells this
-# notebook where.
+# This notebook reads a running broker's route table as a DataFrame. `make notebooks` starts the broker.
 
 # %%
 import asyncio
@@ -55,7 +54,7 @@ register_sources(spark)
 # %% [markdown]
 # ## Subscribe
 #
-# Three clients of the last gateway, with what they want.
+# Three clients subscribe on the last gateway.
 
 # %%
 inbox = asyncio.Queue()
@@ -73,9 +72,9 @@ clients = [
 ]
 
 # %% [markdown]
-# ## The table
+# ## The route table
 #
-# Read anew whenever a query runs. Three clients are three rows: a row is a filter and a gateway, not a client.
+# Each query reads the current table. A row is a filter and a gateway, so clients with the same filter would share one.
 
 # %%
 routes = (
@@ -85,7 +84,7 @@ ours = routes.where(F.col("route_key").startswith("notebook/"))
 ours.select("route_key", "shape", "kind", "node", "table_version").show(truncate=False)
 
 # %% [markdown]
-# It is an ordinary DataFrame: here is how many filters of each shape there are, which is what matching costs.
+# Count the filters by shape. The cost of matching depends on the number of shapes.
 
 # %%
 routes.groupBy("shape").count().orderBy(F.desc("count")).show()
@@ -93,7 +92,7 @@ routes.groupBy("shape").count().orderBy(F.desc("count")).show()
 # %% [markdown]
 # ## Publish
 #
-# On the first gateway, to a topic that all three filters match.
+# Publish on the first gateway, to a topic that all three filters match.
 
 # %%
 publisher = await Client.connect(first["host"], first["port"], Connect("notebook-publisher"))
@@ -102,9 +101,9 @@ received = [await asyncio.wait_for(inbox.get(), 60) for _ in clients]
 [(message.topic, message.payload, message.qos) for message in received]
 
 # %% [markdown]
-# ## What stands in Kafka
+# ## The records in Kafka
 #
-# One record came in, and the router wrote one for each filter. The header `id` says which message they are.
+# The router wrote a record for each filter, all with the same `id` header.
 
 # %%
 records = (

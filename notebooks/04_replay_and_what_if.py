@@ -14,8 +14,7 @@
 # %% [markdown]
 # # 4. Replay and what-if
 #
-# Kafka keeps all messages for a week, and the subscriptions with their history. So the past can be routed once more:
-# who would have received a message, and why; and who would, if the subscriptions were others.
+# Kafka keeps messages for a week, so they can be routed again, with the real subscriptions or modified ones.
 
 # %%
 import asyncio
@@ -48,9 +47,9 @@ spark.sparkContext.setLogLevel("ERROR")
 register_sources(spark)
 
 # %% [markdown]
-# ## Something that happens
+# ## Sample traffic
 #
-# A client wants warnings at QoS 1; three messages are published, two of them warnings.
+# A client subscribes to warnings. Two of the three messages match.
 
 # %%
 inbox = asyncio.Queue()
@@ -63,9 +62,9 @@ received = [await asyncio.wait_for(inbox.get(), 60) for _ in range(2)]
 sorted(message.topic for message in received)
 
 # %% [markdown]
-# ## The past as a table
+# ## Past messages
 #
-# `messages` gives the records between two moments, as Kafka has them; `read_messages` shows them with typed columns.
+# `messages` returns a range of Kafka records, and `read_messages` gives them typed columns.
 
 # %%
 topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
@@ -83,10 +82,10 @@ columns = [
 read_messages(records).select(*columns).orderBy("published_at").show(truncate=False)
 
 # %% [markdown]
-# ## Who got them, and why
+# ## Who received them, and why
 #
-# One row for each message and client: the filter that matched, where it leads, at which QoS, and whether it stood in
-# the table, or was so fresh that the message itself carried it (`in-band`).
+# Each row is a message and a subscriber. `origin` says whether the route came from the table or from the message's
+# pending routes (`in-band`).
 
 # %%
 why = ["topic", "filter", "kind", "target", "origin", "client_id", "qos"]
@@ -95,7 +94,7 @@ replay.explain(records, replay.table()).select(*why).orderBy("topic").show(trunc
 # %% [markdown]
 # ## What if
 #
-# The same messages, if somebody wanted the pump's values at QoS 0, and the reader had not subscribed.
+# Add a subscriber to the pump's topics, and remove the original one.
 
 # %%
 changed = replay.table(
@@ -105,7 +104,7 @@ changed = replay.table(
 replay.explain(records, changed).select(*why).orderBy("topic").show(truncate=False)
 
 # %% [markdown]
-# And what the router would write then, under names of its own, so that no gateway reads it.
+# These are the records that the router would write, under a topic prefix that no gateway reads.
 
 # %%
 routed = replay.route(records, changed, KafkaTopics("what-if"))

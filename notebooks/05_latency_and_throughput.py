@@ -14,8 +14,7 @@
 # %% [markdown]
 # # 5. Latency and throughput
 #
-# How long a message takes, and how many a second are taken. The load generators are those of `make bench`, which
-# measures longer and beside other brokers; what a short run on a busy machine shows is that machine's.
+# This notebook uses the load generators of `make bench`. Its runs are short, so other load on the machine affects them.
 
 # %%
 import json
@@ -35,8 +34,8 @@ seconds = float(os.environ.get("SLUICEMQ_NOTEBOOK_SECONDS", "20"))
 # %% [markdown]
 # ## Latency
 #
-# 200 messages a second at QoS 1, from the first gateway to the last. They leave by a schedule, whether or not
-# earlier ones have arrived, so a pause is charged for every message that it kept waiting.
+# Send 200 QoS 1 messages per second from the first gateway to the last. The schedule is fixed, so a pause counts
+# against every message that it delays.
 
 # %%
 measured = run(LatencyLoad(first["host"], first["port"], last["port"], seconds), seconds + 120)
@@ -50,7 +49,7 @@ milliseconds = [latency * 1000 for _, latency in measured["samples"]]
 }
 
 # %% [markdown]
-# By percentile: the height at 50 is what half of the messages stay below.
+# Latency by percentile:
 
 # %%
 shares = [0, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9]
@@ -62,7 +61,7 @@ plt.ylabel("ms")
 plt.show()
 
 # %% [markdown]
-# And over time: peaks that come regularly are rollovers of the router's generations.
+# Latency over time. Regular peaks are the router's rollovers.
 
 # %%
 plt.plot([sent_at - times[0] for sent_at in times], milliseconds, ".", markersize=2)
@@ -73,7 +72,7 @@ plt.show()
 # %% [markdown]
 # ## Throughput
 #
-# Publishers keep a window of QoS 1 messages under way; each acknowledgement means that Kafka has the message.
+# Each publisher keeps a window of QoS 1 messages in flight. An acknowledgement means that Kafka has the message.
 
 # %%
 windows = [10, 100, 1000]
@@ -86,6 +85,6 @@ dict(zip(windows, map(round, rates), strict=True))
 
 # %%
 plt.bar([str(window) for window in windows], rates)
-plt.xlabel("messages under way of each of 8 publishers")
-plt.ylabel("acknowledged a second")
+plt.xlabel("in-flight window of each of 8 publishers")
+plt.ylabel("acknowledgements per second")
 plt.show()
