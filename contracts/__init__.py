@@ -1,5 +1,5 @@
-"""What the parts of SluiceMQ agree on: topic grammar, Kafka topics, and every record that stands in Kafka.
+"""Definitions shared by all components: the topic grammar, Kafka topics and Kafka record formats.
 
-No framework or client may be imported here, and nothing of ours: gateways, the router, sinks and notebooks
-all read these definitions, and none of them may drag another's dependencies in.
+This package must not import a framework, a client or another SluiceMQ package: gateways, the router, sinks and
+notebooks all use it, and must not inherit each other's dependencies.
 """

@@ -1,4 +1,4 @@
-"""How far an APPLICATION is in its Kafka topic: what whoever goes on with its session needs to know."""
+"""An APPLICATION's position in its Kafka topic, from which its session resumes."""
 
 from __future__ import annotations
 
@@ -7,25 +7,25 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 NO_REPEATS = '{"marks":{},"seen":{}}'
-"""`contracts.persisted_log.Repeats.to_json` of nothing."""
+"""The empty deduplication state (`contracts.persisted_log.Repeats.to_json`)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """A place in the Kafka topic, and what is known behind it."""
+    """An offset in the Kafka topic, and the acknowledgements beyond it."""
 
     floor: int
-    """Everything before this offset is done with: acknowledged, dropped, or of an earlier session."""
+    """Every message before this offset is complete: acknowledged, dropped, or from an earlier session."""
     marks: str = NO_REPEATS
-    """The state of repeats (`contracts.persisted_log.Repeats.to_json`) at the floor."""
+    """The deduplication state (`contracts.persisted_log.Repeats.to_json`) at the floor."""
     acked: tuple[int, ...] = ()
-    """Above the floor, what is done with all the same: first offset, offset behind the last, and so on, ascending."""
+    """Completed ranges above the floor, ascending and flattened: start, end (exclusive), start, end, and so on."""
     received: tuple[int, ...] = ()
-    """Offsets whose PUBREC came: only PUBREL is to be sent."""
+    """Offsets that got a PUBREC, so that only PUBREL is resent."""
 
 
 def ranges_of(offsets: Iterable[int]) -> tuple[int, ...]:
-    """Ascending offsets as `Progress.acked` has them."""
+    """Compress ascending offsets into the ranges of `Progress.acked`."""
     bounds: list[int] = []
     for offset in offsets:
         if bounds and bounds[-1] == offset:

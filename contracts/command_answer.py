@@ -1,7 +1,7 @@
-"""What became of an administrator's command: records of `tbmq.sys.admin.response`.
+"""Results of administrative commands: records of `tbmq.sys.admin.response`.
 
-The key is the command, as in `session_event.CommandGiven`. A session's owner answers, or the gateway of its connection;
-every process of the administration reads all answers, and passes over those to others.
+The key is the command id (`session_event.CommandGiven`). The session's owner or its gateway writes the result. Every
+admin process reads all results and skips those of other processes.
 """
 
 from __future__ import annotations
@@ -14,8 +14,9 @@ from contracts import json_text
 from contracts.errors import RecordError
 
 DONE, NO_SESSION, NOT_CONNECTED, MOVED = "done", "no_session", "not_connected", "moved"
-"""Outcomes: it is done, or on its way; there is no such session; it has no connection that could be ended; its
-connection came or went meanwhile, so that the command is to be given again."""
+"""Outcomes: completed or in progress; no such session; no connection to close; the client connected or disconnected
+in the meantime, so the command must be retried.
+"""
 _OUTCOMES = (DONE, NO_SESSION, NOT_CONNECTED, MOVED)
 
 
@@ -24,9 +25,9 @@ class CommandAnswer:
     """The answer to one command."""
 
     command: str
-    """Which."""
+    """The command id."""
     outcome: str
-    """One of the above."""
+    """`DONE`, `NO_SESSION`, `NOT_CONNECTED` or `MOVED`."""
     reasons: tuple[int, ...] = ()
     """For subscriptions: the reason codes of SUBACK, then those of UNSUBACK, in the command's order."""
 
@@ -48,7 +49,7 @@ def decode(key: bytes | None, value: bytes | None) -> CommandAnswer:
     """Read an answer.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     try:
         command, fields = (key or b"").decode(), json_text.load(value or b"")

@@ -11,7 +11,7 @@ def group_name(role: str, prefix: str) -> str:
 
 
 def sessions_group(prefix: str) -> str:
-    """The session owners. Membership is also a coordinator's sign of life."""
+    """The session owners. Membership also shows that a coordinator is alive."""
     return group_name("sessions", prefix)
 
 

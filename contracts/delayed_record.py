@@ -1,8 +1,8 @@
-"""The delayed record in `tbmq.msg.delayed` (compacted): a message that is to be published later.
+"""Records of `tbmq.msg.delayed` (compacted): messages to be published later.
 
-Key = topic name + U+0000 + a unique id, value = the payload, headers = those of the publish record that it will be
-(contracts/publish_record.py) and, last, `due-at`. Its tombstone is written in one transaction with that record: what
-has no tombstone is still to come.
+Key = topic name + U+0000 + a unique id, value = the payload, headers = those of the future publish record
+(contracts/publish_record.py), then `due-at`. The publish record and the tombstone are written in one transaction, so a
+message without a tombstone is still pending.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from contracts.topics import validate_topic
 
 DELAYED_PREFIX = "$delayed/"
 MAX_DELAY = 4_294_967
-"""The longest delay in seconds: some 49 days."""
+"""The longest delay in seconds, about 49 days."""
 DUE_AT = "due-at"
 """When it is to be published, ms since 1970."""
 
 SOURCES = 2_000_000
-"""Of a QoS 2 exchange that begins a delayed message, the source partition is this and the partition here."""
+"""The QoS 2 exchange of a delayed publish adds this to its partition to form the source partition."""
 
 _SEPARATOR = "\0"
 _NOT_DELAYED = ("$SYS/", "$exclusive/", DELAYED_PREFIX)
@@ -29,24 +29,24 @@ _LATEST_MS = 1 << 53
 
 
 class Delayed(NamedTuple):
-    """What `$delayed/<seconds>/<topic>` says."""
+    """A parsed `$delayed/<seconds>/<topic>`."""
 
     seconds: int
     topic: str
 
 
 def parse_delayed(topic: str) -> Delayed:
-    """Take a topic that begins with `$delayed/` apart.
+    """Parse a topic that begins with `$delayed/`.
 
     Raises:
-        TopicError: The seconds are no number or too many, or there is no topic that clients may publish to.
+        TopicError: The delay is invalid or too long, or the target topic is invalid or reserved.
     """
     shown, _, plain = topic.removeprefix(DELAYED_PREFIX).partition("/")
     if not (shown.isascii() and shown.isdigit() and len(shown) <= 10 and int(shown) <= MAX_DELAY):
         raise TopicError(f"topic {topic[:80]!r}: write $delayed/<seconds up to {MAX_DELAY}>/<topic>")
     validate_topic(plain)
     if plain.startswith(_NOT_DELAYED):
-        raise TopicError(f"topic {topic[:80]!r}: nothing can be published there later")
+        raise TopicError(f"topic {topic[:80]!r}: a delayed publish cannot target a reserved topic")
     return Delayed(int(shown), plain)
 
 
@@ -59,7 +59,7 @@ def decode_key(key: bytes | None) -> tuple[bytes, str]:
     """The topic (UTF-8, as the key of the publish record) and the id.
 
     Raises:
-        RecordError: The key is not of that form.
+        RecordError: The key is malformed.
     """
     topic, separator, id = (key or b"").partition(_SEPARATOR.encode())
     if not topic or not separator:
@@ -68,7 +68,7 @@ def decode_key(key: bytes | None) -> tuple[bytes, str]:
 
 
 def due_header(due_at_ms: int) -> tuple[str, bytes]:
-    """The header that says when; it stands last."""
+    """The `due-at` header, which must be the last one."""
     return (DUE_AT, str(due_at_ms).encode())
 
 
@@ -76,7 +76,7 @@ def decode_due(headers: Sequence[tuple[str, bytes | None]] | None) -> int:
     """When a message is due, ms since 1970.
 
     Raises:
-        RecordError: It does not say.
+        RecordError: The header is missing or malformed.
     """
     name, value = (headers or (("", None),))[-1]
     if name != DUE_AT:
@@ -87,13 +87,13 @@ def decode_due(headers: Sequence[tuple[str, bytes | None]] | None) -> int:
 def published_headers(
     headers: Sequence[tuple[str, bytes | None]], now_ms: int, node: str
 ) -> list[tuple[str, bytes | None]]:
-    """The headers of the publish record that it becomes: the message's expiry begins now.
+    """The headers of the publish record for a due message. Its expiry interval starts now.
 
     Args:
-        headers: As it waits.
-        now_ms: What time it is.
-        node: The gateway that publishes it. One that no gateway took is its, so that somebody sees to it that what is
-            retained stands in the right order.
+        headers: Those of the delayed record.
+        now_ms: The current time.
+        node: The publishing node. It replaces an empty `node` header, so that some node is responsible for the order
+            of a retained message.
     """
     stamp, own = str(now_ms).encode(), node.encode()
 
@@ -105,6 +105,6 @@ def published_headers(
     return [
         (name, published(name, value))
         for name, value in headers
-        # By the packet id, whoever looks for a newer exchange of the client would take this message for it.
+        # With a packet id, QoS 2 recovery could mistake this message for a newer exchange of the client.
         if name not in (DUE_AT, h.PACKET_ID)
     ]

@@ -7,7 +7,7 @@ ContractError (a ValueError)
 
 
 class ContractError(ValueError):
-    """Something breaks a contract; the message is one sentence that says what to change."""
+    """A value violates a contract. The message says what to change."""
 
 
 class TopicError(ContractError):

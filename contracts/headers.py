@@ -1,6 +1,6 @@
-"""Header names of Kafka records, and how header lists are read.
+"""Kafka header names and parsing.
 
-Header values are UTF-8 text, but for `correlation-data`, which is bytes. Unknown headers are left alone.
+Values are UTF-8 text, except for the binary `correlation-data`. Unknown headers are ignored.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contracts.errors import RecordError
 
 Headers = list[tuple[str, bytes]]
-"""A record's headers as Kafka clients give and take them: (name, value), in order, names may repeat."""
+"""Ordered (name, value) pairs, as Kafka clients use them. Names may repeat."""
 
 CLIENT_ID = "client-id"
 NODE = "node"
@@ -39,10 +39,10 @@ TABLE_VERSION = "table-version"
 
 
 def text(name: str, value: bytes | None) -> str:
-    """A header's value as text.
+    """A header's value as text; empty if it is missing.
 
     Raises:
-        RecordError: It is missing or not UTF-8.
+        RecordError: It is not UTF-8.
     """
     try:
         return (value or b"").decode()

@@ -1,7 +1,7 @@
-"""Records of `tbmq.sys.historical.data`: what a gateway has counted, at a steady interval.
+"""Records of `tbmq.sys.historical.data`: periodic snapshots of a gateway's counters.
 
-Key = node id, value = JSON with `at_ms` and `counters`, an object of whole numbers by name. Counters begin at 0 when
-their gateway starts; those whose name ends in `_now` are what there is at that moment.
+Key = node id, value = JSON with `at_ms` and `counters`, a map from name to integer. Counters reset when the gateway
+starts. Names that end in `_now` are gauges.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from contracts import json_text
 from contracts.errors import RecordError
 
 CONNECTIONS_NOW = "connections_now"
-"""Clients that are connected."""
+"""Connected clients."""
 SUBSCRIPTIONS_NOW = "subscriptions_now"
-"""What they are subscribed to."""
+"""Subscriptions of connected clients."""
 ROUTER_P50_NOW, ROUTER_P99_NOW = "router_latency_p50_us_now", "router_latency_p99_us_now"
-"""Microseconds that the router takes for a probe, of the last ones; not there before the first is answered."""
+"""Latency of recent probes in microseconds; absent until the router has answered one."""
 ROUTER_BACKLOG_NOW = "router_backlog_now"
-"""Records that the router is not proven to have routed; the same."""
+"""Records not yet confirmed as routed; absent until the router has answered a probe."""
 _HIGHEST = (1 << 63) - 1
 _LONGEST_NAME_BYTES = 1_024
 """A node and a counter together must fit an index entry of PostgreSQL."""
@@ -28,7 +28,7 @@ _LONGEST_NAME_BYTES = 1_024
 
 @dataclass(frozen=True, slots=True)
 class HistoricalRecord:
-    """One gateway's numbers at one time."""
+    """One snapshot of one gateway."""
 
     node: str
     at_ms: int
@@ -46,20 +46,20 @@ def decode(key: bytes | None, value: bytes | None) -> HistoricalRecord:
     """Read a record.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     node = h.text("key", key)
     try:
         found = json_text.load(value or b"")
         at_ms, counters = found["at_ms"], found["counters"]
-        is_right = (
+        is_valid = (
             type(at_ms) is int
             and 0 <= at_ms <= _HIGHEST
             and all(type(number) is int and abs(number) <= _HIGHEST for number in counters.values())
         )
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        is_right = False
-    if not is_right or not node or not all(map(_is_name, (node, *counters))):
+        is_valid = False
+    if not is_valid or not node or not all(map(_is_name, (node, *counters))):
         raise RecordError("a gateway's counters are not a JSON object with at_ms and counters")
     return HistoricalRecord(node, at_ms, dict(counters))
 

@@ -1,7 +1,7 @@
-"""JSON as records have it: UTF-8 whose strings are text that can be written again.
+"""JSON for Kafka records: UTF-8 without lone surrogates.
 
-JSON can spell half of a surrogate pair. Python reads it, and then neither UTF-8 nor Arrow can be made of it; so a
-record that has one must be refused where it is read, and not stop whoever writes it on.
+Python parses an escaped lone surrogate, but cannot convert it to UTF-8 or Arrow. Such a record is rejected when it is
+read, so that it cannot crash a later writer.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ def load(value: bytes) -> Any:
     """Read a JSON value.
 
     Raises:
-        ValueError: It is not JSON in UTF-8, or a string in it is not text.
-        RecursionError: It nests deeper than Python recurses.
+        ValueError: It is not JSON in UTF-8, or it contains a lone surrogate.
+        RecursionError: It is nested too deeply.
     """
     found = json.loads(value.decode())
     if b"\\u" in value:
@@ -24,4 +24,4 @@ def load(value: bytes) -> Any:
 
 
 dump = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
-"""Write a JSON value without blanks. One encoder for all: `json.dumps` makes one for each call in this form."""
+"""Write compact JSON. The encoder is shared because `json.dumps` with options creates one per call."""

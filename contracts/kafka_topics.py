@@ -1,6 +1,6 @@
-"""The Kafka topics: names, partitions and settings. Nobody else spells a Kafka topic's name.
+"""The Kafka topics: names, partitions and settings. No other module spells out a topic name.
 
-The names are those of TBMQ, so that an operator who comes from there finds them; the prefix is configurable.
+The names follow TBMQ, so that its operators recognize them. The prefix is configurable.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ MAX_PACKET_BYTES = 1 << 20
 MAX_PUBLISH_RECORD_BYTES = 2 << 20
 """`max.message.bytes` of `tbmq.msg.all`: a packet, its headers, and the in-band routes."""
 MAX_ROUTED_RECORD_BYTES = 3 << 20
-"""The same for routed records, which carry a filter (up to 64 KiB) and an id more. Larger by construction, so that no
-record that Kafka once took can be too large for where the router sends it (I11)."""
+"""The same for routed records, which add a filter (up to 64 KiB) and an id. It is larger, so that every accepted
+record fits the topics that it is routed to (I11).
+"""
 MAX_SESSION_RECORD_BYTES = 3 << 20
 """The same for session events and their answers, which may name all filters of a SUBSCRIBE packet, or of a session."""
 
 # Kafka allows 249 characters: a prefix of up to 100, the names below of up to 31, and a node id of up to 100.
 NODE_ID_PATTERN = r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}"
-"""What a node id must match as a whole; plain enough to mean the same to Java's regular expressions."""
+"""Matches a whole node id. Also used as a Java regular expression."""
 _NODE_ID = re.compile(NODE_ID_PATTERN)
 _PLAIN_CLIENT_ID = re.compile(r"[A-Za-z0-9]{1,100}")
 _HASH_PREFIX = "id-"  # holds a character that no plain client id has
@@ -51,14 +52,14 @@ _COMPACTED = {
     # Kafka never compacts the active segment (1 GiB by default), and a node that starts reads all of it.
     "segment.bytes": str(16 << 20),
 }
-# An hour is ample for what is read at once or never.
+# Downlinks are read immediately or never, so an hour is ample.
 _DOWNLINK = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
 _INTAKE = {"max.message.bytes": str(MAX_ROUTED_RECORD_BYTES), "retention.ms": str(7 * _DAY_MS)}
 
 
 @dataclass(frozen=True)
 class KafkaTopic:
-    """A Kafka topic as it must exist."""
+    """The specification of a Kafka topic."""
 
     name: str
     partitions: int
@@ -78,7 +79,7 @@ class KafkaTopics:
 
     @property
     def publishes(self) -> str:
-        """Every message that was ever published: the router's input."""
+        """All published messages: the router's input."""
         return f"{self.prefix}.msg.all"
 
     @property
@@ -93,7 +94,7 @@ class KafkaTopics:
 
     @property
     def downlink_prefix(self) -> str:
-        """What `downlink` puts before the node's id; a plan appends the id with it."""
+        """The name of a `downlink` without the node id, which the router's plan appends."""
         return f"{self.prefix}.msg.downlink.basic."
 
     @property
@@ -171,7 +172,7 @@ class KafkaTopics:
 
     @property
     def session_requests(self) -> str:
-        """What happens to sessions, in order; the owner of a partition decides."""
+        """Ordered session events, applied by each partition's owner."""
         return f"{self.prefix}.client.session.event.request"
 
     def session_responses(self, node: str) -> str:
@@ -180,7 +181,7 @@ class KafkaTopics:
         return f"{self.prefix}.client.session.event.response.{node}"
 
     def disconnects(self, node: str) -> str:
-        """Connections that one gateway is to end, because their session has moved."""
+        """Requests to one gateway to close connections whose session has moved."""
         validate_node(node)
         return f"{self.prefix}.client.disconnect.{node}"
 
@@ -190,7 +191,7 @@ class KafkaTopics:
 
     @property
     def application_prefix(self) -> str:
-        """What `application` puts before a client's suffix; a plan appends the suffix with it."""
+        """The name of an `application` topic without the client's suffix, which the router's plan appends."""
         return f"{self.prefix}.msg.app."
 
     def application_share(self, filter: str) -> str:
@@ -199,7 +200,7 @@ class KafkaTopics:
 
     @property
     def application_share_prefix(self) -> str:
-        """What `application_share` puts before the target; no `application` begins so, as none has another `.`."""
+        """The name of an `application_share` without the target. Client suffixes have no `.`, so none collides."""
         return f"{self.prefix}.msg.app.shared."
 
     @property
@@ -246,16 +247,15 @@ class KafkaTopics:
         share_partitions: int = 4,
         retained_partitions: int = 4,
     ) -> list[KafkaTopic]:
-        """The topics that a cluster has once.
+        """The cluster-wide topics.
 
         Args:
-            publish_partitions: Of `publishes`, of which the router needs a task slot for each, and of `delayed`.
-            subscription_partitions: Of `subscriptions`.
-            session_partitions: Of `sessions`, `session_requests` and `removed_applications`: what is known of a client
-                stands in the partition that has the number of its events' partition, so all have as many.
-            persisted_partitions: Of `persisted`. To change it later would move clients to other partitions.
-            share_partitions: Of `shares` and `share_states`. To change it later would move groups to others.
-            retained_partitions: Of `retained`. To change it later would give a topic two partitions.
+            publish_partitions: For `publishes` (the router needs a task slot per partition) and `delayed`.
+            subscription_partitions: For `subscriptions`.
+            session_partitions: For `sessions`, `session_requests` and `removed_applications`, which are co-partitioned.
+            persisted_partitions: For `persisted`. Changing it later would move clients to other partitions.
+            share_partitions: For `shares` and `share_states`. Changing it later would move groups.
+            retained_partitions: For `retained`. Changing it later would split an MQTT topic over two partitions.
         """
         compacted = dict(_COMPACTED)
         session_bytes = {"max.message.bytes": str(MAX_SESSION_RECORD_BYTES)}
@@ -266,7 +266,7 @@ class KafkaTopics:
                 {"max.message.bytes": str(MAX_PUBLISH_RECORD_BYTES), "retention.ms": str(7 * _DAY_MS)},
             ),
             KafkaTopic(self.subscriptions, subscription_partitions, compacted),
-            # A persistent client that stays away for longer than this loses what came for it before.
+            # A persistent client that is offline for longer than the retention can lose older messages.
             KafkaTopic(
                 self.persisted,
                 persisted_partitions,
@@ -299,9 +299,9 @@ class KafkaTopics:
             ),
             KafkaTopic(self.removed_applications, session_partitions, compacted),
             self.of_commands(),
-            # A record a minute and gateway: one partition is ample.
+            # One record per gateway per minute needs only one partition.
             KafkaTopic(self.historical, 1, {"retention.ms": str(7 * _DAY_MS)}),
-            # A trace is looked at while it runs, and runs for an hour at most.
+            # Traces are read live and last at most an hour.
             KafkaTopic(self.traces, 1, {"retention.ms": str(_HOUR_MS)}),
             KafkaTopic(self.trace_steps, 1, {"retention.ms": str(_HOUR_MS)}),
             # Every `sluicemq status` reads all of it.
@@ -333,7 +333,7 @@ class KafkaTopics:
         return KafkaTopic(self.attachments, persisted_partitions, config)
 
     def of_node(self, node: str) -> list[KafkaTopic]:
-        """The topics of one gateway; it creates them itself when it starts, before it takes a client."""
+        """The topics of one gateway, which creates them at startup before it accepts clients."""
         # One partition keeps a message's records together.
         routed = dict(_DOWNLINK)
         answers = {"max.message.bytes": str(MAX_SESSION_RECORD_BYTES), "retention.ms": str(_HOUR_MS)}
@@ -354,16 +354,16 @@ class KafkaTopics:
         ]
 
     def of_commands(self) -> KafkaTopic:
-        """The topic of `command_answers`; whoever needs it in a cluster that has not got it yet creates it."""
+        """The topic of `command_answers`, created on first use if it is missing."""
         return KafkaTopic(self.command_answers, 1, {"retention.ms": str(_HOUR_MS)})
 
     def of_application(self, client_id: str, properties: Mapping[str, str] | None = None) -> KafkaTopic:
         """The topic of one APPLICATION; a coordinator creates it when the session begins.
 
         Args:
-            client_id: Whose.
-            properties: Topic-level settings beside or instead of the default, which is to keep messages for 7 days.
-                What Kafka takes must not be less than what the router writes (I11).
+            client_id: The application's client id.
+            properties: Topic-level overrides. The default retention is 7 days.
+                `max.message.bytes` is raised to fit the router's records (I11).
         """
         return KafkaTopic(self.application(client_id), 1, _application_config(properties))
 
@@ -407,10 +407,10 @@ def is_plain_client_id(client_id: str) -> bool:
 
 
 def application_suffix(client_id: str) -> str:
-    """What stands for a client in the name of its Kafka topic: the id, or `id-` and a hash of it.
+    """The suffix of a client's Kafka topic: its id if that is plain, otherwise `id-` and a hash.
 
-    No two clients have one suffix: a plain id holds no `-`, and SHA-256 has no known collision, also not in the 128
-    bits that are taken. A suffix is of the form of a node id, so whoever checks one checks both.
+    Suffixes are unique: a plain id contains no `-`, and 128 bits of SHA-256 have no known collision. They match
+    `NODE_ID_PATTERN`, so one check validates both.
     """
     if is_plain_client_id(client_id):
         return client_id
@@ -421,24 +421,24 @@ def parse_topic_properties(text: str) -> dict[str, str]:
     """Topic-level settings from `name:value;name:value`, as TBMQ writes them.
 
     Raises:
-        ContractError: It is not of that form.
+        ContractError: It is malformed.
     """
     found: dict[str, str] = {}
     for part in filter(None, map(str.strip, text.split(";"))):
         name, colon, value = part.partition(":")
         if not colon or not _SETTING.fullmatch(name.strip()) or not value.strip():
             raise ContractError(
-                f"topic property {part!r}: write name:value;name:value, names as Kafka has them"
+                f"topic property {part!r}: write name:value;name:value with Kafka's setting names"
             )
         found[name.strip()] = value.strip()
     return found
 
 
 def subscription_partition(filter: str, partitions: int) -> int:
-    """The partition of `tbmq.client.subscriptions` where a filter's records stand, whoever subscribes.
+    """The partition of `tbmq.client.subscriptions` that holds all subscriptions to a filter.
 
-    By the filter without its share prefix, not by the client: all rows of one filter meet in one reader, which makes
-    (filter, node) distinct without a shuffle, and finds all members of a share group (docs/adr).
+    Partitioning by the filter without its share prefix brings all its rows to one reader, which can then deduplicate
+    (filter, node) without a shuffle and sees every member of a share group.
     """
     try:
         share = parse_share(filter)

@@ -1,4 +1,4 @@
-"""Messages and subscriptions as tables: the columns in which Spark shows `tbmq.msg.all` and the subscription log.
+"""The Spark schemas of `tbmq.msg.all` and the subscription log.
 
 docs/kafka-format.md describes them for users.
 """
@@ -6,7 +6,7 @@ docs/kafka-format.md describes them for users.
 from __future__ import annotations
 
 HIGHEST_AT_MS = 253_402_300_799_999
-"""The end of the year 9999, ms since 1970: later times are in nobody's calendar, and Python could not show them."""
+"""The end of the year 9999, ms since 1970: the limit of Python's `datetime`."""
 
 MESSAGES_TABLE_DDL = (
     "topic string, payload binary, qos int, retain boolean, client_id string, node string, protocol int, "
@@ -14,11 +14,11 @@ MESSAGES_TABLE_DDL = (
     "correlation_data binary, payload_format int, message_expiry bigint, published_at timestamp, will string, "
     "routes array<struct<filter:string,kind:string,node:string>>, partition int, offset bigint, timestamp timestamp"
 )
-"""One row per message; what each column holds is the header of that name (contracts.publish_record).
+"""One row per message. Columns hold the headers of the same name (contracts.publish_record).
 
-* Null: the header is missing, or holds what it can't. A missing `qos` is 0, `protocol` 5, `client_id` and `node` empty.
+* Null: the header is missing or invalid. A missing `qos` is 0, `protocol` 5, `client_id` and `node` empty.
 * `routes`: the in-band routes; null where there are none.
-* `partition`, `offset`, `timestamp`: the record's place and time in Kafka.
+* `partition`, `offset`, `timestamp`: the record's position and time in Kafka.
 """
 
 _SUBSCRIPTION = (
@@ -33,9 +33,9 @@ SUBSCRIPTIONS_TABLE_DDL = (
 """One row per subscription, fields as in contracts.subscription_record.
 
 * `filter`: without share prefix. `subscriber`: that record's `kind`.
-* `routes`: what the subscription is routed by (contracts.route_table.routes_of); empty where it makes no route.
-* `table_partition`, `offset`, `changed_at`: where its record stands, and the record's time; offset and time are null
-  for one that is only assumed.
+* `routes`: the subscription's routes (contracts.route_table.routes_of); may be empty.
+* `table_partition`, `offset`, `changed_at`: the position and time of its record; offset and time are null
+  for a hypothetical subscription.
 """
 
 CHANGES_TABLE_DDL = (

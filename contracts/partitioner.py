@@ -1,7 +1,6 @@
-"""Kafka's own partitioner: which partition a keyed record goes to when its writer names none.
+"""Kafka's default partitioner, for finding a key's partition without producing a record.
 
-Java's producers (so Spark's Kafka sink) have it by default, librdkafka has it as `murmur2_random`. Who must know a
-client's partition without writing to it, such as a gateway that looks for a client's messages, asks here.
+It is the default of Java producers, including Spark's Kafka sink. librdkafka calls it `murmur2_random`.
 """
 
 from __future__ import annotations
@@ -26,6 +25,6 @@ def murmur2(data: bytes) -> int:
 
 
 def partition_of(key: bytes, partitions: int) -> int:
-    """The partition of a record with this key in a Kafka topic of so many partitions."""
-    # Kafka makes the signed number positive by dropping its sign.
+    """The partition of a key, given the topic's partition count."""
+    # Kafka clears the sign bit.
     return (murmur2(key) & 0x7FFF_FFFF) % partitions

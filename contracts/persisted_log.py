@@ -1,11 +1,10 @@
-"""What `tbmq.msg.persisted` amounts to: which messages are still owed to a client, in what order, which are repeats.
+"""Folds `tbmq.msg.persisted` into each client's ordered, deduplicated queue of unacknowledged messages.
 
-Coordinator and sink read the same log with these same rules, so that what the store holds at an offset, folded with the
-rest of the log, is what the whole log gives. Everything here is pure: no clock, no store, no Kafka.
+Coordinators and the sink share these rules, so the store's state at an offset plus the rest of the log equals a fold of
+the whole log. There is no I/O and no clock.
 
-An offset of one client is in one of three states: *pending* (to be sent as PUBLISH), *received* (PUBREC came: only
-PUBREL is sent), or gone. Pending and received never overlap. Folding records over a state that already has some of them
-in it changes nothing in the end, as each offset's state is decided by the last record about it.
+A message is *pending* (send PUBLISH), *received* (got a PUBREC; send only PUBREL) or complete. Replaying records is
+idempotent, because the last record about an offset determines its state.
 """
 
 from __future__ import annotations
@@ -22,23 +21,23 @@ from contracts.retained_record import is_copy
 from contracts.topics import SHARE_PREFIX
 
 T = TypeVar("T")
-_ALL_ITS_OWN = ""  # stands for all filters of a client but those of share groups
+_NO_GROUP = ""  # represents all of a client's non-shared filters
 
 
 class Repeats:
-    """Tells which messages of one persisted partition are repeats (a router's replay, overlapping generations).
+    """Detects duplicates in one partition, which router replays and overlapping generations produce.
 
-    Records of one source partition come in source order. So, per source partition, a record below the highest source
-    offset is a repeat, and one at it is a repeat if its client was seen there: what matches several filters of one
-    client is written for each, and the first of these records stands for all (docs/adr/0018). What comes by a share
-    group is a message of its own, so there it is (client, group). All messages of the partition must be shown to it,
-    also those of clients that its reader has no interest in. Copies of retained messages are of no router's, and never
-    repeats.
+    Records from one source partition arrive in source order. A record below the highest source offset is therefore a
+    duplicate. One at that offset is a duplicate if its client was already seen there: the router writes a record per
+    matching filter, and only the first counts (docs/adr/0018). A share group's delivery is a separate message, tracked
+    by (client, group). Copies of retained messages do not come from the router and are never duplicates.
+
+    Pass in every message of the partition, including those for other clients.
     """
 
     def __init__(self) -> None:
         self._highest: dict[int, int] = {}
-        # (client id, group), the second empty for what comes by any other filter.
+        # (client id, group); the group is empty for non-shared filters.
         self._seen: dict[int, set[tuple[str, str]]] = {}
 
     @property
@@ -47,28 +46,28 @@ class Repeats:
         return self._highest
 
     def is_repeat(self, source_partition: int, source_offset: int, client_id: str, filter: str) -> bool:
-        """Tell whether a message was here before, and remember it."""
+        """Record a message; returns whether it is a duplicate."""
         if is_copy(source_partition):
             return False
         highest = self._highest.get(source_partition, -1)
         if source_offset > highest:
             self._highest[source_partition] = source_offset
-            self._seen[source_partition] = {(client_id, _kept_apart(filter))}
+            self._seen[source_partition] = {(client_id, _group_of(filter))}
             return False
         if source_offset < highest or source_offset < 0:
             return True
-        seen, pair = self._seen[source_partition], (client_id, _kept_apart(filter))
+        seen, pair = self._seen[source_partition], (client_id, _group_of(filter))
         if pair in seen:
             return True
         seen.add(pair)
         return False
 
     def has_highest(self, source_partition: int, client_id: str) -> bool:
-        """Whether the message at the highest offset has come for a client, other than by a share group."""
-        return (client_id, _ALL_ITS_OWN) in self._seen[source_partition]
+        """Whether a client got the message at the highest offset through a non-shared filter."""
+        return (client_id, _NO_GROUP) in self._seen[source_partition]
 
     def include(self, other: Repeats) -> None:
-        """Know also what another one has seen; where their marks differ, the higher tells more."""
+        """Merge another state into this one. The higher offset of each source partition wins."""
         for source, highest in other._highest.items():
             mine = self._highest.get(source, -1)
             if highest > mine:
@@ -80,7 +79,7 @@ class Repeats:
     def to_json(self) -> str:
         """The state as text: {"marks": {source partition: offset}, "seen": {client: {source partition: [group]}}}.
 
-        A group is empty where the message came by another filter. Equal states give equal text.
+        The group is empty for non-shared filters. Equal states give equal text.
         """
         seen: dict[str, dict[str, list[str]]] = {}
         for source, pairs in sorted(self._seen.items()):
@@ -91,10 +90,10 @@ class Repeats:
 
     @classmethod
     def from_json(cls, text: str) -> Repeats:
-        """Read what `to_json` wrote, or what an earlier version did, which named every filter.
+        """Parse the output of `to_json`, or the older format that listed every filter.
 
         Raises:
-            RecordError: It is not of that form.
+            RecordError: It is malformed.
         """
         found = cls()
         try:
@@ -104,28 +103,28 @@ class Repeats:
                 found._seen[int(source)] = set()
             for client_id, sources in state["seen"].items():
                 for source, filters in sources.items():
-                    found._seen[int(source)].update((client_id, _kept_apart(str(name))) for name in filters)
+                    found._seen[int(source)].update((client_id, _group_of(str(name))) for name in filters)
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError):
-            raise RecordError("the state of repeats is not JSON with marks and seen") from None
+            raise RecordError("the deduplication state is not JSON with marks and seen") from None
         return found
 
 
-def _kept_apart(filter: str) -> str:
-    """What tells a client's messages by this filter from its others of the same source: nothing, but for a group."""
-    return filter if filter.startswith(SHARE_PREFIX) else _ALL_ITS_OWN
+def _group_of(filter: str) -> str:
+    """The filter's part of the deduplication key: the share group, if any."""
+    return filter if filter.startswith(SHARE_PREFIX) else _NO_GROUP
 
 
 def split_repeats(text: str) -> tuple[str, dict[str, str]]:
-    """Take `Repeats.to_json` apart: the marks, and what was seen by client.
+    """Split `Repeats.to_json` into the offsets and the per-client entries.
 
-    After a message to 100,000 clients the second part is large; one client's reader needs its own line alone.
+    The entries are large after a fan-out to 100,000 clients, and loading one client needs only its own.
     """
     state = json.loads(text)
     return _dumps(state["marks"]), {client_id: _dumps(seen) for client_id, seen in state["seen"].items()}
 
 
 def join_repeats(marks: str, seen: Mapping[str, str]) -> str:
-    """Undo `split_repeats`, for as many clients as `seen` has."""
+    """The inverse of `split_repeats`, for the clients in `seen`."""
     lines = ",".join(
         f"{json.dumps(client_id, ensure_ascii=False)}:{seen[client_id]}" for client_id in sorted(seen)
     )
@@ -138,29 +137,29 @@ def _dumps(value: Mapping[str, object]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """How far something has read a partition of `tbmq.msg.persisted`."""
+    """A reader's position in a partition of `tbmq.msg.persisted`."""
 
     next_offset: int
-    """Everything before this offset is in; reading goes on here."""
+    """The next offset to read."""
     repeats: str
-    """`Repeats.to_json()` at that place."""
+    """`Repeats.to_json()` at that offset."""
 
 
 class Backlog(Generic[T]):
-    """What one client is still owed. `T` is whatever stands for a message with its reader."""
+    """One client's unacknowledged messages. `T` is the caller's message type."""
 
     def __init__(self, pending: Mapping[int, T] | None = None, received: Iterable[int] = ()) -> None:
         self.pending: dict[int, T] = dict(pending or {})
         """Messages to be sent as PUBLISH, by offset, in ascending order."""
         self.received_offsets: set[int] = set(received)
-        """Messages whose PUBREC came: only PUBREL is to be sent, so nothing but the offset is kept."""
+        """Offsets that got a PUBREC. Only PUBREL is resent, so the message is not kept."""
 
     def add(self, offset: int, message: T) -> None:
-        """A message came that is no repeat. Offsets come in ascending order, but may begin again after a re-read."""
+        """Add a deduplicated message. Offsets ascend, but may restart when the log is reread."""
         self.pending[offset] = message
 
     def apply(self, event: Event) -> None:
-        """An event about this client came."""
+        """Apply an event of this client."""
         if event.kind is EventKind.ACKED:
             self.acked(event.offsets)
         elif event.kind is EventKind.RECEIVED:
@@ -169,19 +168,19 @@ class Backlog(Generic[T]):
             self.cleared(event.offset)
 
     def acked(self, offsets: Iterable[int]) -> None:
-        """These are done with; offsets that are not there are passed over."""
+        """Remove completed messages. Unknown offsets are ignored."""
         for offset in offsets:
             self.pending.pop(offset, None)
             self.received_offsets.discard(offset)
 
     def received(self, offsets: Iterable[int]) -> None:
-        """PUBREC came for these, also for one that a limit has dropped meanwhile: the client waits for its PUBREL."""
+        """Record PUBRECs, even for messages that a limit has since dropped: the client still expects PUBREL."""
         for offset in offsets:
             self.pending.pop(offset, None)
             self.received_offsets.add(offset)
 
     def cleared(self, below: int) -> None:
-        """Everything below an offset is void."""
+        """Discard everything below an offset."""
         self.pending = {offset: message for offset, message in self.pending.items() if offset >= below}
         self.received_offsets = {offset for offset in self.received_offsets if offset >= below}
 
@@ -191,11 +190,11 @@ class ClientChanges:
     """What a batch changes for one client, to be applied in this order: cleared, deleted, received, added."""
 
     cleared: int | None = None
-    """Everything below this offset goes, messages and received marks."""
+    """Delete all messages and PUBREC markers below this offset."""
     deleted: set[int] = field(default_factory=set)
-    """Messages or received marks from before the batch that are done with."""
+    """Completed messages and PUBREC markers from earlier batches."""
     received: set[int] = field(default_factory=set)
-    """Offsets that are marked as received from now on; their messages, where stored, go."""
+    """Offsets that get a PUBREC marker, which replaces any stored message."""
     added: dict[int, Message] = field(default_factory=dict)
     """New messages by offset, ascending."""
 
@@ -205,41 +204,41 @@ class ClientChanges:
 
 @dataclass(frozen=True, slots=True)
 class PartitionBatch:
-    """What a stretch of one partition of the log changes in the store, as one transaction."""
+    """The store changes for an offset range of one partition, applied in one transaction."""
 
     expected: Position | None
-    """Where the store must stand before; None: it knows nothing of the partition."""
+    """The position that the store must have before the batch; None for a new partition."""
     position: Position
-    """Where it stands after."""
+    """The store's position after the batch."""
     clients: Mapping[str, ClientChanges]
     """Changes by client id; clients without any are left out."""
 
     @property
     def begins(self) -> int | None:
-        """The next offset that the store must stand at before; None: it knows nothing of the partition."""
+        """The offset of `expected`; None for a new partition."""
         return self.expected.next_offset if self.expected else None
 
 
 class PartitionFold:
-    """Folds a stretch of one partition of the log, all clients, into a `PartitionBatch`.
+    """Folds an offset range of one partition into a `PartitionBatch`.
 
-    A message that is acknowledged in the same stretch never appears in the batch.
+    A message that is acknowledged within the range never appears in the batch.
     """
 
     def __init__(self, start: Position | None) -> None:
         self.start = start
-        """Where the store stands, or None when it knows nothing of the partition."""
+        """The store's position; None for a new partition."""
         self.next_offset = start.next_offset if start else 0
         """Everything before this offset is folded."""
         self.repeats = Repeats.from_json(start.repeats) if start else Repeats()
-        """The state of repeats at `next_offset`."""
+        """The deduplication state at `next_offset`."""
         self.clients: dict[str, ClientChanges] = {}
         """Changes so far."""
         self.repeated = 0
-        """How many messages were repeats."""
+        """The number of duplicates skipped."""
 
     def take(self, record: Message | Event) -> None:
-        """Fold the next record. One before `next_offset` is in already and is passed over."""
+        """Fold the next record. Records before `next_offset` are skipped."""
         if record.offset < self.next_offset:
             return
         self.next_offset = record.offset + 1
@@ -256,11 +255,11 @@ class PartitionFold:
             self._finish(self._of(record.client_id), record)
 
     def skip_to(self, next_offset: int) -> None:
-        """Say that there is nothing more to fold before an offset (unreadable records, gaps in the log)."""
+        """Advance past malformed records or a gap in the log."""
         self.next_offset = max(self.next_offset, next_offset)
 
     def batch(self) -> PartitionBatch:
-        """What has been folded so far; the fold is not to be used after."""
+        """The result. Do not use the fold afterwards."""
         changed = {client_id: changes for client_id, changes in self.clients.items() if changes}
         return PartitionBatch(self.start, Position(self.next_offset, self.repeats.to_json()), changed)
 
@@ -279,14 +278,14 @@ class PartitionFold:
                 changes.deleted.discard(offset)
                 continue
             changes.received.discard(offset)
-            # What came in this batch is not in the store; what a `cleared` of this batch covers goes with that.
+            # Skip offsets that were never stored, or that this batch's `cleared` already deletes.
             if offset < stored_below and offset >= (changes.cleared or 0):
                 changes.deleted.add(offset)
 
     @staticmethod
     def _clear(changes: ClientChanges, below: int) -> None:
         changes.cleared = below
-        # All that came before has a lower offset than this event.
+        # All earlier changes have lower offsets than this event.
         changes.deleted.clear()
         changes.received.clear()
         changes.added.clear()

@@ -1,11 +1,10 @@
-"""Records of `tbmq.msg.persisted`: messages for persistent clients, and what became of them.
+"""Records of `tbmq.msg.persisted`: messages for persistent clients, and their acknowledgements.
 
-Key = client id (UTF-8), so one client's messages and their acknowledgements stand in one partition, in order. A message
-is a routed record (contracts/routed_record.py), written by the router alone. An event is written by gateways (`cleared`
-by session owners too): its first header is `event`, its value a JSON array of offsets in the same partition.
+Key = client id (UTF-8), so a client's records are ordered in one partition. A message is a routed record
+(contracts/routed_record.py). An event comes from a gateway or, for `cleared`, also from a session owner. Its first
+header is `event`, and its value is a JSON array of offsets in the same partition.
 
-A message's identity for its client is its offset here, and its packet id is a function of it: whoever sends it again,
-on whatever gateway, sends it under the same packet id.
+A message is identified by its offset. The packet id derives from it, so every gateway resends with the same id.
 """
 
 from __future__ import annotations
@@ -27,24 +26,24 @@ _HIGHEST_OFFSET = (1 << 63) - 1
 
 
 class EventKind(StrEnum):
-    """What an event says about a client's messages."""
+    """The state change that an event records."""
 
     ACKED = "acked"
-    """Done with: PUBACK, PUBCOMP or a negative PUBREC came, or they were dropped as expired or too large."""
+    """Complete: PUBACK, PUBCOMP or a negative PUBREC arrived, or the message was dropped as expired or too large."""
     RECEIVED = "received"
-    """PUBREC came (QoS 2): from now on only PUBREL is sent, never PUBLISH. `acked` follows at PUBCOMP."""
+    """PUBREC arrived, so only PUBREL may be resent. `acked` follows on PUBCOMP."""
     CLEARED = "cleared"
-    """A clean start or the session's end: all of the client's below this event's own offset is void."""
+    """A clean start or the end of the session: discards the client's messages before this event."""
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message for one persistent client, by one filter."""
+    """A message for one persistent client and one matching filter."""
 
     offset: int
     """Its offset in its partition of `tbmq.msg.persisted`: its identity for the client."""
     client_id: str
-    """Whom it is for."""
+    """The recipient."""
     source_partition: int
     """Partition of the publish in `tbmq.msg.all`."""
     source_offset: int
@@ -61,16 +60,14 @@ class Message:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """What became of a client's messages."""
+    """A state change of a client's messages."""
 
     offset: int
     """The event's own offset; the bound of `cleared`."""
     client_id: str
-    """Whose messages."""
     kind: EventKind
-    """What happened."""
     offsets: tuple[int, ...] = ()
-    """Which messages, by their offsets in the same partition; empty for `cleared`."""
+    """The messages' offsets in the same partition; empty for `cleared`."""
 
 
 def packet_id(offset: int) -> int:
@@ -95,16 +92,16 @@ def encode_event(kind: EventKind, offsets: Iterable[int] = ()) -> tuple[bytes, h
 def decode(
     offset: int, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes | None]] | None
 ) -> Message | Event:
-    """Read a record at its offset.
+    """Decode the record at an offset.
 
-    What ends as a routed record is a message, whatever it begins with: a header `event` that some writer put on a
-    publish never makes an event of it.
+    A record that ends with the routed headers is always a message, so a publisher cannot forge an event by adding an
+    `event` header.
 
     Raises:
-        RecordError: It is neither a message nor an event of a known kind; a reader passes over it.
+        RecordError: It is neither a message nor a known event. Readers skip it.
     """
     client_id = h.text("key", key)
-    if not client_id or "\0" in client_id:  # MQTT has neither, and PostgreSQL could not store the second
+    if not client_id or "\0" in client_id:  # MQTT allows neither, and PostgreSQL cannot store NUL
         raise RecordError("the key of a record of the persisted log is not a client id")
     if headers and headers[0][0] == EVENT and headers[-1][0] != h.FILTER:
         return _decode_event(offset, client_id, headers[0][1], value)
@@ -133,9 +130,9 @@ def _decode_event(offset: int, client_id: str, kind: bytes | None, value: bytes 
         return Event(offset, client_id, known)
     try:
         offsets = json_text.load(value or b"")
-    except (ValueError, RecursionError):  # JSON can nest deeper than Python recurses
+    except (ValueError, RecursionError):  # deeply nested JSON exceeds the recursion limit
         offsets = None
-    # bool is a kind of int in Python, and no offset.
+    # `isinstance` would accept a bool.
     if not isinstance(offsets, list) or not all(
         type(one) is int and 0 <= one <= _HIGHEST_OFFSET for one in offsets
     ):

@@ -1,4 +1,4 @@
-"""Probes: how a gateway learns what the router knows, with no clock and no side channel.
+"""Probes: in-band requests for the router's table version and progress, independent of clocks.
 
 A coordinator writes a probe to each partition of `tbmq.msg.all`. Its key is one that no MQTT topic can have, and each
 reader of the route table emits a row with just that key; so the ordinary join answers it, once per partition of
@@ -28,10 +28,10 @@ PROBE_KIND = "probe"
 
 @dataclass(frozen=True, slots=True)
 class ProbeAnswer:
-    """What one source partition's task knows of one partition of the subscription table."""
+    """The version of one subscription table partition, as seen by one source partition's task."""
 
     sequence: int
-    """The probe's number, as the gateway gave it."""
+    """The number that the sender gave the probe."""
     source_partition: int
     """Partition of `tbmq.msg.all` that the probe went through."""
     source_offset: int
@@ -41,7 +41,7 @@ class ProbeAnswer:
     table_version: int
     """All of that partition before this offset is in the router's table."""
     generation: int
-    """Which generation of the router answers."""
+    """The router generation that answered."""
 
 
 def encode_headers(node: str, sequence: int) -> h.Headers:
@@ -55,7 +55,7 @@ def encode_fence_headers(versions: Iterable[int]) -> h.Headers:
 
 
 def encode_persisted_headers(partitions: int) -> h.Headers:
-    """Headers of a probe that is answered once in each partition of `tbmq.msg.persisted`, which has so many."""
+    """Headers of a probe that is answered once in each partition of `tbmq.msg.persisted`."""
     keys: dict[int, str] = {}
     number = 0
     while len(keys) < partitions:
@@ -69,7 +69,7 @@ def encode_persisted_headers(partitions: int) -> h.Headers:
 def encode_application_headers(suffixes: Iterable[str], share_targets: Iterable[str] = ()) -> h.Headers:
     """Headers of a probe that is answered once in each of these applications' Kafka topics.
 
-    And once in each of the entities with these targets: in the partition of the probe's source partition.
+    It is also answered in each target's shared-subscription topic, in the partition that its source maps to.
     """
     hits = [RouteHit(PROBE_KEY, suffix, APP) for suffix in suffixes]
     hits += [RouteHit(PROBE_KEY, target, APPSHARE) for target in share_targets]
@@ -77,7 +77,7 @@ def encode_application_headers(suffixes: Iterable[str], share_targets: Iterable[
 
 
 def encode_share_headers(partitions: int) -> h.Headers:
-    """Headers of a probe that is answered once in each partition of `tbmq.msg.shared`, which has so many."""
+    """Headers of a probe that is answered once in each partition of `tbmq.msg.shared`."""
     groups: dict[int, str] = {}
     number = 0
     while len(groups) < partitions:
@@ -88,11 +88,11 @@ def encode_share_headers(partitions: int) -> h.Headers:
 
 
 def is_answer(headers: Sequence[tuple[str, bytes | None]] | None) -> bool:
-    """Tell a probe's answer from a message among routed records, wherever the router writes."""
+    """Whether a routed record, in any target topic, is a probe's answer."""
     if not headers or headers[-1][0] != h.FILTER:
         return False
     filter = headers[-1][1]
-    return filter is not None and filter.endswith(_ANSWERED)  # no filter that a client may have holds U+0000
+    return filter is not None and filter.endswith(_ANSWERED)  # client filters cannot contain U+0000
 
 
 def decode_answer(headers: Sequence[tuple[str, bytes | None]]) -> ProbeAnswer:

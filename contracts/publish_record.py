@@ -1,7 +1,7 @@
-"""The publish record: one MQTT message as it stands in `tbmq.msg.all`.
+"""The publish record: one MQTT message in `tbmq.msg.all`.
 
-Key = topic name (UTF-8), value = the payload, untouched, everything else in headers. Any Kafka client can read or write
-one; a writer that is no gateway may leave every header out. docs/kafka-format.md is this page for users.
+Key = topic name (UTF-8), value = the unmodified payload; everything else is in headers. Any Kafka client can read or
+write one, and external producers may omit all headers. docs/kafka-format.md describes the format for users.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from contracts.routed_record import ROUTED_HEADERS
 ROUTES_DDL = "array<struct<filter:string,kind:string,node:string>>"
 """Schema of the `routes` header's JSON, as Spark's from_json takes it."""
 
-# The values are few, so a writer on the hot path takes the finished pair.
+# Precomputed for the hot path.
 QOS_HEADERS = tuple((h.QOS, str(qos).encode()) for qos in range(3))
 RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
@@ -29,32 +29,32 @@ _UINT32 = 0xFFFF_FFFF
 
 @dataclass(frozen=True, slots=True)
 class RouteHit:
-    """A route, newer than the router's table, that the publishing gateway found to match (carried in-band)."""
+    """A matching route that the router's table may lack, carried in the record's `routes` header."""
 
     filter: str
     """The matching filter, without share prefix."""
     node: str
-    """Where its messages go: the target's node id, or client id."""
+    """The target: a node id or client id."""
     kind: str = "node"
-    """What kind of target it is, as in contracts.route_table."""
+    """The route kind (contracts.route_table)."""
 
 
 @dataclass(frozen=True, slots=True)
 class MessageProperties:
-    """What MQTT 5 lets a publisher say about a message; all of it is forwarded unaltered."""
+    """The MQTT 5 properties of a message, forwarded unaltered."""
 
     message_expiry: int | None = None
     """Seconds from `published_at_ms` on, 0 to 4,294,967,295."""
     published_at_ms: int | None = None
-    """The gateway's clock when the message came, in ms since 1970; set with `message_expiry`, and by a spool."""
+    """When the gateway received the message, ms since 1970. Set with `message_expiry`, and by a spool."""
     payload_format: int | None = None
     """1: the payload is UTF-8 text; 0: unspecified bytes."""
     content_type: str | None = None
     """Free text, such as a MIME type."""
     response_topic: str | None = None
-    """Where an answer is expected."""
+    """The topic for the response."""
     correlation_data: bytes | None = None
-    """What an answer must repeat."""
+    """Matches a response to its request."""
     user_properties: Sequence[tuple[str, str]] = ()
     """(name, value) in the publisher's order, names may repeat."""
 
@@ -71,9 +71,9 @@ class PublishRecord:
     payload: bytes
     """The application message; value of the record."""
     client_id: str = ""
-    """The publisher, empty when it is no MQTT client."""
+    """The publisher; empty if it is not an MQTT client."""
     node: str = ""
-    """The gateway that took it, empty when written by another Kafka client."""
+    """The gateway that received it; empty for an external producer."""
     qos: int = 0
     """0, 1 or 2, as published."""
     retain: bool = False
@@ -87,12 +87,12 @@ class PublishRecord:
 
 
 def connection_headers(client_id: str, node: str, protocol: int) -> h.Headers:
-    """The headers that all messages of one connection share, in their order; `publish_headers` follows them."""
+    """The leading headers, which all messages of one connection share."""
     return [(h.CLIENT_ID, client_id.encode()), (h.NODE, node.encode()), (h.PROTOCOL, str(protocol).encode())]
 
 
 def packet_id_header(packet_id: int) -> tuple[str, bytes]:
-    """The header of a QoS 2 publish of a session that outlives its connection: by it, whoever goes on finds it."""
+    """The header by which QoS 2 recovery finds a persistent session's publish."""
     return (h.PACKET_ID, str(packet_id).encode())
 
 
@@ -143,12 +143,12 @@ def encode_headers(record: PublishRecord) -> h.Headers:
 def decode(
     key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes | None]] | None
 ) -> PublishRecord:
-    """Read a publish record, also one that carries a routed record's headers, which are passed over.
+    """Decode a publish record, ignoring any routed headers.
 
     Raises:
-        RecordError: The key is not a topic in UTF-8, or a header has a value that it can't have.
+        RecordError: The key is not a topic in UTF-8, or a header is invalid.
     """
-    fields = dict(reversed(headers or ()))  # the first of a name counts
+    fields = dict(reversed(headers or ()))  # the first occurrence wins
     is_plain = _PLAIN_HEADERS.issuperset(fields)
     return PublishRecord(
         h.text("(key)", key),

@@ -1,7 +1,7 @@
-"""Records of `tbmq.sys.app.removed` (compacted): applications whose Kafka topic is to be removed.
+"""Records of `tbmq.sys.app.removed` (compacted): application topics that are scheduled for deletion.
 
-Key = client id, value = JSON with `due_at_ms`; a tombstone when that is done, or when it is not wanted any more. The
-partition is that of the client's session.
+Key = client id, value = JSON with `due_at_ms`. A tombstone marks the deletion as done or cancelled. The partition is
+that of the client's session.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ def encode(due_at_ms: int) -> bytes:
 
 
 def decode(key: bytes | None, value: bytes | None) -> tuple[str, int | None]:
-    """The client id, and when its topic is to be removed; None for no more.
+    """The client id and the deletion time, which is None for a tombstone.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     client_id = h.text("key", key)
     if value is None:

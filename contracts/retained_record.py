@@ -1,8 +1,8 @@
-"""Retained messages: records of `tbmq.msg.retained`, and copies of them in the logs of lasting sessions.
+"""Retained messages: records of `tbmq.msg.retained`, and their copies in the logs of persistent sessions.
 
-Key = topic name (UTF-8), value = the payload, untouched; null deletes. The headers are those of the publish, then
-`subscriptions-read` and `id`, the place of the publish in `tbmq.msg.all`. Of one topic's records the one with the
-highest place counts, wherever it stands here: two gateways may append theirs in another order than their publishes.
+Key = topic name (UTF-8), value = the unmodified payload; null deletes. The headers are those of the publish, then
+`subscriptions-read` and `id`, its position in `tbmq.msg.all`. The record with the highest position wins, because two
+gateways may append here in a different order than they published.
 """
 
 from __future__ import annotations
@@ -18,13 +18,15 @@ from contracts.routed_record import ROUTED_HEADERS, decode_id, encode_id
 from contracts.topics import validate_topic
 
 SUBSCRIPTIONS_READ = "subscriptions-read"
-"""Header: how far the publisher's gateway had read each partition of the subscription log when it appended the publish.
-A subscription that stands there or behind may not get it live."""
+"""Header: the publishing node's offsets in the subscription log at the time of the publish. A subscription at or after
+them may miss the live message.
+"""
 SUBSCRIBED = "subscribed"
-"""Header of a copy: whether it was made for a subscription that is `new`, or was made `again`."""
+"""Header of a copy: `new` for a new subscription, `again` for a repeated one."""
 COPIES = 2_000_000
-"""Copies in the persisted log, or in an APPLICATION's topic, have this and their publish's partition as their source
-partition: they are older than what stands before them, and no repeats."""
+"""Added to the source partition of a copy in a session's log. A copy is older than the records before it, and would
+otherwise be dropped as a duplicate.
+"""
 
 _COPIES_END = 3_000_000
 _NEW, _AGAIN = b"new", b"again"
@@ -34,16 +36,16 @@ RecordHeaders = Sequence[tuple[str, bytes | None]]
 
 @dataclass(frozen=True, slots=True)
 class RetainedRecord:
-    """The last word on a topic, as some gateway had it."""
+    """One update of a topic's retained message."""
 
     record: PublishRecord
-    """The message; with an empty payload, the deletion of what was retained."""
+    """The message. An empty payload deletes the retained message."""
     partition: int
     """Partition of the publish in `tbmq.msg.all`."""
     offset: int
-    """Offset of the publish there: the newer of two records is the one with the higher."""
+    """Offset of the publish there; the highest wins."""
     subscriptions_read: tuple[int, ...] = ()
-    """By partition of the subscription log, the offset before which its gateway had read all."""
+    """The publishing node's next offset in each partition of the subscription log."""
 
     @property
     def topic(self) -> str:
@@ -52,17 +54,17 @@ class RetainedRecord:
 
     @property
     def is_deletion(self) -> bool:
-        """Whether nothing is retained from here on [MQTT-3.3.1-6]."""
+        """Whether it deletes the retained message [MQTT-3.3.1-6]."""
         return not self.record.payload
 
 
 def subscriptions_header(positions: Mapping[int, int]) -> tuple[str, bytes]:
-    """The header `subscriptions-read` for what has been read by now."""
+    """The `subscriptions-read` header for these offsets."""
     return SUBSCRIPTIONS_READ, ",".join(str(positions[one]) for one in sorted(positions)).encode()
 
 
 def id_header(partition: int, offset: int) -> tuple[str, bytes]:
-    """The last header: the place of the publish in `tbmq.msg.all`."""
+    """The last header: the position of the publish in `tbmq.msg.all`."""
     return h.ID, encode_id(partition, offset)
 
 
@@ -77,10 +79,10 @@ def encode_headers(retained: RetainedRecord) -> h.Headers:
 
 
 def decode(key: bytes | None, value: bytes | None, headers: RecordHeaders | None) -> RetainedRecord:
-    """Read a record; its last two headers are a gateway's, whatever a publisher's are named.
+    """Decode a record. The broker's two headers are read from the end, so a publisher cannot forge them.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     last = (headers or ())[-2:]
     if tuple(name for name, _ in last) != (SUBSCRIPTIONS_READ, h.ID):
@@ -103,7 +105,7 @@ def is_copy(source_partition: int) -> bool:
 
 
 def encode_copy_headers(retained: RetainedRecord, filter: str, *, is_new: bool) -> h.Headers:
-    """The headers of a copy for one client, by one filter; it ends as a routed record does."""
+    """The headers of a copy for one subscription, in the format of a routed record."""
     topic, id, matched = ROUTED_HEADERS
     return [
         *publish_record.encode_headers(retained.record),
@@ -116,24 +118,18 @@ def encode_copy_headers(retained: RetainedRecord, filter: str, *, is_new: bool) 
 
 @dataclass(frozen=True, slots=True)
 class CopyOf:
-    """What a copy was made of, and for whom."""
+    """The origin of a retained copy."""
 
     partition: int
     """Partition of the publish in `tbmq.msg.all`."""
     offset: int
     """Its offset there."""
     is_new: bool
-    """Whether the subscription was new: then what was published before the copy is not for it."""
+    """Whether the subscription was new, in which case it gets no messages published before the copy."""
 
 
 def decode_copy(source_partition: int, source_offset: int, headers: RecordHeaders) -> CopyOf:
-    """What stands behind a copy; `is_copy` said that it is one.
-
-    Args:
-        source_partition: As the copy's `id` has it.
-        source_offset: The same.
-        headers: All of them.
-    """
+    """The origin of a record for which `is_copy` holds. The source position comes from its `id` header."""
     is_new = len(headers) >= 4 and headers[-4] == (SUBSCRIBED, _NEW)
     return CopyOf(source_partition - COPIES, source_offset, is_new)
 

@@ -1,9 +1,8 @@
-"""The route table: the router's static side; its schema, and which routes a subscription makes.
+"""The route table, the static side of the router's join: its schema, and the routes of a subscription.
 
-A route is (filter, kind, target). What a message takes depends on its QoS: at QoS 0 it goes to the gateways of all who
-want it; at QoS 1 and 2 only to the gateways of clients that are served while they are connected, and to each persistent
-client by itself: to a DEVICE through the log `tbmq.msg.persisted`, to an APPLICATION through its own Kafka topic. For
-whoever shares a subscription it is written once, and one of them is chosen later.
+A route is (filter, kind, target). A QoS 0 message goes to the nodes of all subscribers. A QoS 1 or 2 message goes to
+the nodes of non-persistent subscribers, and separately to each persistent client: through `tbmq.msg.persisted` for a
+DEVICE, through its own Kafka topic for an APPLICATION. A share group gets one record, and a member is chosen later.
 """
 
 from __future__ import annotations
@@ -12,23 +11,24 @@ from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KI
 from contracts.topics import is_exclusive
 
 NODE = "node"
-"""To a gateway, whatever the message's QoS: somebody there is served by it while connected."""
+"""To a gateway, at any QoS: it has a subscriber whose messages are not persisted."""
 NODE0 = "node0"
-"""To a gateway, for messages of QoS 0 only: all who hold the filter there have their QoS 1 and 2 persisted."""
+"""To a gateway, at QoS 0 only: all its subscribers get QoS 1 and 2 through their persistent sessions."""
 DEVICE = "device"
-"""To a persistent client, for messages of QoS 1 and 2: the target is a client id."""
+"""To a persistent DEVICE, at QoS 1 and 2. The target is its client id."""
 APP = "app"
-"""To a persistent APPLICATION, for messages of QoS 1 and 2: the target is the end of its Kafka topic's name."""
+"""To a persistent APPLICATION, at QoS 1 and 2. The target is the suffix of its Kafka topic."""
 PERSISTED = (DEVICE, APP)
-"""The kinds that take what is acknowledged, and nothing else."""
+"""The kinds that carry only QoS 1 and 2."""
 SHARE = "share"
-"""To a share group, whatever the message's QoS: the target is the group's name, one route for all its members."""
+"""To a share group, at any QoS. The target is the group's name; one route serves all members."""
 APPSHARE = "appshare"
-"""To the share groups of persistent APPLICATIONs, whatever the message's QoS: the target is the end of the name of the
-filter's entity, one route for all groups on the filter."""
+"""To the share groups of persistent APPLICATIONs, at any QoS. The target is the suffix of the filter's
+shared-subscription topic; one route serves all groups.
+"""
 
 KAFKA = "kafka"
-"""To a Kafka topic of the user's own, which a rule of the router's names: the target is its name. In no table."""
+"""To a user's Kafka topic, named by a routing rule. The target is the topic name. Never in the table."""
 
 ROUTES_TABLE_DDL = (
     "route_key string, shape string, kind string, node string, table_partition int, table_version bigint"
@@ -47,21 +47,21 @@ ROUTES_TABLE_DDL = (
 
 
 def takes(kind: str, qos: int) -> bool:
-    """Whether a message that was published at this QoS takes a route of this kind. Nothing takes an unknown kind."""
+    """Whether a route of this kind carries messages of this QoS; False for an unknown kind."""
     return kind in (NODE, SHARE, APPSHARE) or (kind == NODE0 and qos == 0) or (kind in PERSISTED and qos > 0)
 
 
 def routes_of(record: SubscriptionRecord) -> tuple[tuple[str, str], ...]:
-    """The (kind, target) pairs that a subscription makes for its filter; () where no router of this version serves it.
+    """The (kind, target) routes of a subscription; empty if this version does not route it.
 
-    A subscription at QoS 0 is never persisted: what comes by it has QoS 0, whoever published it. A claim of an
-    exclusive filter makes none: what its holder is to get, it gets by the plain filter.
+    A QoS 0 subscription is never persisted, because all its deliveries are downgraded to QoS 0. An exclusive claim has
+    no route: its holder also subscribes to the plain filter.
     """
     if is_exclusive(record.filter):
         return ()
     if record.share_group is not None and record.kind == APPLICATION_KIND:
         return ((APPSHARE, record.target),) if record.target else ()
-    if record.share_group is not None:  # whoever they are, one of them gets it
+    if record.share_group is not None:  # the dispatcher chooses the member
         return ((SHARE, record.share_group),) if record.kind in (NODE_KIND, DEVICE_KIND) else ()
     if record.kind == DEVICE_KIND and record.qos > 0:
         return ((NODE0, record.node), (DEVICE, record.client_id))

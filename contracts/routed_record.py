@@ -1,4 +1,4 @@
-"""The routed record in `tbmq.msg.downlink.basic.<node>`: a publish record for one node, by one filter.
+"""The routed record in `tbmq.msg.downlink.basic.<node>`: a publish record for one node and one filter.
 
 Key = the source partition in `tbmq.msg.all` as text, so that one source partition stays in one destination partition;
 value and headers = those of the publish (without `routes`), then `topic`, `id` and `filter`.
@@ -17,37 +17,38 @@ ROUTED_HEADERS = (TOPIC, h.ID, h.FILTER)
 """What the router appends, in this order."""
 
 RULES = 3_000_000
-"""What the rule with number n makes of a message has RULES + n · RULE_STRIDE and the message's partition as its source
-partition, and the message's offset: a number space of its own, in order, so that it is no repeat of the message."""
+"""The output of rule n has the source partition RULES + n · RULE_STRIDE + the input's partition, and the input's
+offset. This keeps it ordered without making it a duplicate of the input.
+"""
 RULE_STRIDE = 10_000
-"""No `tbmq.msg.all` has so many partitions."""
+"""Exceeds any partition count of `tbmq.msg.all`."""
 MAX_RULES = 99
-"""Rules have numbers from 1 to this one."""
+"""Rules are numbered from 1."""
 _RULES_END = RULES + (MAX_RULES + 1) * RULE_STRIDE
 
 
 def is_of_rule(source_partition: int) -> bool:
-    """Whether a record was made by a rule of the router's."""
+    """Whether a routing rule produced the record."""
     return RULES <= source_partition < _RULES_END
 
 
 def partition_at_source(source_partition: int) -> int:
-    """The partition of `tbmq.msg.all` that what a rule made was made of."""
+    """The partition of `tbmq.msg.all` that holds a rule's input message."""
     return source_partition % RULE_STRIDE
 
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """Why a record came here, and its place at the source."""
+    """A routed record's source position and matching filter."""
 
     partition: int
     """Source partition in `tbmq.msg.all`."""
     offset: int
-    """Source offset in that partition; with it the message's identity."""
+    """Source offset. The partition and offset identify the message."""
     topic: str
     """The message's topic name."""
     filter: str
-    """The filter that matched; the gateway delivers to its local clients under it."""
+    """The filter that matched; the gateway delivers to its local subscribers."""
 
 
 def encode_id(partition: int, offset: int) -> bytes:
@@ -59,7 +60,7 @@ def decode_id(header: bytes | None) -> tuple[int, int]:
     """The (partition, offset) of an `id` header.
 
     Raises:
-        RecordError: It is missing or not of that form.
+        RecordError: It is missing or malformed.
     """
     try:
         partition, offset = (header or b"").split(b":")
@@ -69,7 +70,7 @@ def decode_id(header: bytes | None) -> tuple[int, int]:
 
 
 def decode_route(headers: Sequence[tuple[str, bytes | None]] | None) -> Route:
-    """Read the routed part of a record's headers: its last three, so that no publisher can stand in for the router.
+    """Decode the router's three headers. They are read from the end, so a publisher cannot forge them.
 
     Raises:
         RecordError: They are missing or malformed.

@@ -33,7 +33,7 @@ class PositionRecord:
 
 @dataclass(frozen=True)
 class Heartbeat:
-    """A router's sign of life."""
+    """A router's periodic liveness record."""
 
     boot: str
     """Random, and new with each process."""

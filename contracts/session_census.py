@@ -1,8 +1,7 @@
-"""How many sessions a partition of `tbmq.client.session` has, as its owner tells.
+"""The session count of a partition of `tbmq.client.session`.
 
-It stands in the metadata of the offset that the owners' consumer group has committed for that partition of
-`tbmq.client.session.event.request`, in the transaction that changed it: `sessions=12 applications=3`. An offset without
-it tells of none.
+The owner commits it as offset metadata for `tbmq.client.session.event.request`, in the transaction that changed it:
+`sessions=12 applications=3`. An offset without it means zero sessions.
 """
 
 from __future__ import annotations
@@ -15,12 +14,12 @@ _FORM = re.compile(r"sessions=(\d{1,18}) applications=(\d{1,18})", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Census:
-    """Numbers of sessions."""
+    """Session counts."""
 
     sessions: int = 0
     """All, connected or not."""
     applications: int = 0
-    """Of these, persistent ones of APPLICATIONs."""
+    """Persistent APPLICATION sessions, included in `sessions`."""
 
     def __add__(self, other: Census) -> Census:
         return Census(self.sessions + other.sessions, self.applications + other.applications)
@@ -32,8 +31,6 @@ def encode(census: Census) -> str:
 
 
 def decode(metadata: str) -> Census:
-    """Read metadata; what somebody else has committed there tells of none."""
-    found = _FORM.fullmatch(
-        metadata.rstrip("\0")
-    )  # confluent-kafka 2.16 writes the end of its C string along
+    """Parse offset metadata. Any other format counts as zero."""
+    found = _FORM.fullmatch(metadata.rstrip("\0"))  # confluent-kafka 2.16 includes the C string's terminator
     return Census() if found is None else Census(int(found[1]), int(found[2]))

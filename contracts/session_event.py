@@ -1,8 +1,8 @@
-"""What happens to sessions: events from gateways to the owner of a client id, and the owner's answers.
+"""Session events from gateways to the owner of a client id, and the owner's answers.
 
-Events stand in `tbmq.client.session.event.request`, key = client id; answers in
-`tbmq.client.session.event.response.<node>`; disconnects in `tbmq.client.disconnect.<node>`. All values are JSON;
-unknown fields are passed over. A `connect` has its client's will in the record's headers (will_record.py).
+Events are in `tbmq.client.session.event.request`, keyed by client id; answers in
+`tbmq.client.session.event.response.<node>`; disconnect requests in `tbmq.client.disconnect.<node>`. Values are JSON,
+and unknown fields are ignored. A `connect` carries the client's will in its headers (will_record.py).
 """
 
 from __future__ import annotations
@@ -24,18 +24,18 @@ NEVER = 0xFFFF_FFFF
 DEVICE, APPLICATION = "DEVICE", "APPLICATION"
 """The client types."""
 DISCONNECT, CLEAR, CHANGE = "disconnect", "clear", "change"
-"""What may be commanded: end the connection; end the session, and the connection with it; change subscriptions."""
+"""Command actions: close the connection; delete the session and close its connection; change subscriptions."""
 SESSION_TAKEN_OVER = 0x8E
-"""Reason code of whoever has to give way to a newer connection."""
+"""Reason code for a connection that a newer one replaces."""
 ADMINISTRATIVE_ACTION = 0x98
-"""Reason code of whoever has to go because an administrator said so."""
+"""Reason code for a connection that an administrator closes."""
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """One subscription of a session that outlives its connection."""
+    """One subscription of a persistent session."""
 
     filter: str
     """As subscribed, share prefix included."""
@@ -45,10 +45,11 @@ class Subscription:
     retain_handling: int = 0
     subscription_id: int | None = None
     floors: tuple[int, ...] = ()
-    """The highest offset that was seen of each partition of `tbmq.msg.all` when it was made: what a route that an
-    earlier session left brings from there or before is not for this one."""
+    """The highest known offset of each partition of `tbmq.msg.all` at subscription time. Messages up to these offsets
+    came through an earlier session's route and are not delivered.
+    """
     by_administrator: bool = False
-    """Whether an administrator made it: the client's own rules do not end it."""
+    """Whether an administrator created it, which exempts it from the client's authorization rules."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,21 +60,22 @@ class InboundExchange:
     state: str = "begun"
     """`begun`, or `confirmed` once PUBREC may have been sent."""
     source_partition: int = 0
-    """Where in `tbmq.msg.all` the message stands, or will stand; from `delayed_record.SOURCES` on, in
-    `tbmq.msg.delayed`."""
+    """The message's partition of `tbmq.msg.all`, or `delayed_record.SOURCES` plus its partition of
+    `tbmq.msg.delayed`.
+    """
     floor: int = 0
-    """It stands at or above this offset."""
+    """A lower bound of the message's offset."""
 
 
 @dataclass(frozen=True, slots=True)
 class ConnectRequested:
-    """A client wants in."""
+    """A client has sent CONNECT."""
 
     node: str
     boot: str
-    """The life of the gateway's process."""
+    """The gateway's incarnation."""
     connection: str
-    """Unique among all connections that ever were."""
+    """A globally unique connection id."""
     clean_start: bool
     expiry: int
     """Seconds that the session outlives the connection; 0: it ends with it; `NEVER`."""
@@ -84,13 +86,13 @@ class ConnectRequested:
     at_ms: int
     """The gateway's clock, ms since 1970."""
     warning: str = ""
-    """What whoever looks at the session should know of it."""
+    """A warning that administrators see with the session."""
     user_name: str | None = None
     """As in its CONNECT."""
     address: str = ""
-    """The host that it comes from; empty where that is not to be had."""
+    """The client's host; empty if unknown."""
     keep_alive: int = 0
-    """Seconds, as it asked for."""
+    """The requested keep alive in seconds."""
     will: Will | None = None
     """In the record's headers."""
     connected_at_ms: int = 0
@@ -104,23 +106,24 @@ class ConnectRequested:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionEnded:
-    """A connection is over, and all that it wrote is in Kafka; or the will that waited after it is settled."""
+    """A connection has closed and all its writes are durable, or its delayed will has been resolved."""
 
     node: str
     boot: str
     connection: str
     expiry: int | None
-    """As the client left it; None for as it was."""
+    """The session expiry at disconnect; None if unchanged."""
     at_ms: int
     will_delay: int = 0
-    """Seconds for which a will waits at the node; a second such event, without it, tells that it waits no more."""
+    """Seconds for which the node delays the will. A second event without it ends the delay."""
     sent: tuple[int, ...] = ()
-    """Offsets in `tbmq.msg.persisted`, of an APPLICATION in its own Kafka topic, that were sent to the client and not
-    acknowledged: sent again, they get DUP."""
+    """Unacknowledged deliveries, which are resent with DUP: offsets in `tbmq.msg.persisted`, or in an APPLICATION's
+    Kafka topic.
+    """
     is_will_left: bool = False
-    """Whether its will is to be published, and the node has not: the owner is to, at its time."""
+    """Whether the node left the will for the owner to publish when it is due."""
     is_unfed: bool = False
-    """Whether it was over before the client was given anything that is kept for it: what was sent before stands."""
+    """Whether it closed before any queued message was delivered, so that the previous `sent` still applies."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +137,7 @@ class WillBegun:
 
 @dataclass(frozen=True, slots=True)
 class Subscribed:
-    """Subscriptions were made."""
+    """Subscriptions were added."""
 
     node: str
     connection: str
@@ -143,7 +146,7 @@ class Subscribed:
 
 @dataclass(frozen=True, slots=True)
 class Unsubscribed:
-    """Subscriptions were ended."""
+    """Subscriptions were removed."""
 
     node: str
     connection: str
@@ -152,7 +155,7 @@ class Unsubscribed:
 
 @dataclass(frozen=True, slots=True)
 class ExchangeBegun:
-    """A QoS 2 message came."""
+    """A QoS 2 PUBLISH arrived."""
 
     connection: str
     packet_id: int
@@ -162,7 +165,7 @@ class ExchangeBegun:
 
 @dataclass(frozen=True, slots=True)
 class ExchangeConfirmed:
-    """It is in Kafka."""
+    """The QoS 2 message is durable in Kafka."""
 
     connection: str
     packet_id: int
@@ -170,7 +173,7 @@ class ExchangeConfirmed:
 
 @dataclass(frozen=True, slots=True)
 class ExchangeReleased:
-    """PUBREL came."""
+    """PUBREL arrived."""
 
     connection: str
     packet_id: int
@@ -178,7 +181,7 @@ class ExchangeReleased:
 
 @dataclass(frozen=True, slots=True)
 class ApplicationProgress:
-    """How far an APPLICATION is in its Kafka topic."""
+    """An APPLICATION's position in its Kafka topic."""
 
     connection: str
     progress: Progress
@@ -186,32 +189,32 @@ class ApplicationProgress:
 
 @dataclass(frozen=True, slots=True)
 class CommandGiven:
-    """An administrator wants something of a session; `command_answer.CommandAnswer` answers."""
+    """An administrative command for a session, answered by `command_answer.CommandAnswer`."""
 
     command: str
-    """Unique among all commands that ever were."""
+    """A globally unique command id."""
     action: str
     """`DISCONNECT`, `CLEAR`, or `CHANGE`."""
     subscriptions: tuple[Subscription, ...] = ()
-    """To change: those that are to be there. Their floors count where the session is without a connection."""
+    """For `CHANGE`: subscriptions to add or replace. Their floors apply only to an offline session."""
     filters: tuple[str, ...] = ()
-    """To change: what is to be ended."""
+    """For `CHANGE`: filters to unsubscribe from."""
 
     def __post_init__(self) -> None:
         if not self.subscriptions and not self.filters and self.action == CHANGE:
-            raise ContractError("a change names neither subscriptions nor filters: name one at least")
+            raise ContractError("a change names neither subscriptions nor filters: give at least one")
         for filter in (*self.filters, *(one.filter for one in self.subscriptions)):
             validate_filter(filter)
         for one in self.subscriptions:
             if not (0 <= one.qos <= 2 and 0 <= one.retain_handling <= 2):
                 raise ContractError(
-                    f"subscription to {one.filter[:80]!r}: QoS and retain handling are 0 to 2"
+                    f"subscription to {one.filter[:80]!r}: QoS and retain handling must be 0 to 2"
                 )
 
 
 @dataclass(frozen=True, slots=True)
 class Granted:
-    """Answer: let the client in."""
+    """Answer: accept the connection."""
 
     client_id: str
     connection: str
@@ -220,20 +223,20 @@ class Granted:
     subscriptions: tuple[Subscription, ...] = ()
     inbound: tuple[InboundExchange, ...] = ()
     moved: bool = False
-    """Whether the session's connection before was at another gateway."""
+    """Whether the session's previous connection was on another gateway."""
     is_partial: bool = False
-    """More of the same answer follows; large ones come in several records."""
+    """Whether the answer continues in another record."""
     sent: tuple[int, ...] = ()
-    """What its connection before had sent and seen no acknowledgement of."""
+    """Offsets that the previous connection sent without getting an acknowledgement."""
     is_sent_unknown: bool = False
-    """Whether nobody knows that, because the gateway died."""
+    """Whether `sent` is unknown because the gateway crashed."""
     application: Progress | None = None
-    """How far an APPLICATION is in its Kafka topic; None where it has yet to begin."""
+    """An APPLICATION's position in its Kafka topic; None if it has not started reading."""
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """Answer: turn it away."""
+    """Answer: reject the connection."""
 
     connection: str
     reason_code: int
@@ -241,7 +244,7 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class ChangeWanted:
-    """Answer to a command: the connection's gateway is to do it as if its client had asked, and to answer in turn."""
+    """Asks a gateway to change a connected client's subscriptions on its behalf, and to answer the command."""
 
     client_id: str
     connection: str
@@ -252,12 +255,12 @@ class ChangeWanted:
 
 @dataclass(frozen=True, slots=True)
 class DisconnectWanted:
-    """A connection is to be ended, or the will that waits after it be left to the owner; `ConnectionEnded` answers."""
+    """Asks a node to close a connection, or hand its delayed will to the owner. `ConnectionEnded` answers."""
 
     client_id: str
     connection: str
     is_lost: bool = False
-    """Whether the node was taken for lost: then its will is the owner's, and no more the node's."""
+    """Whether the node was declared lost, which makes the owner responsible for the will."""
     reason_code: int = SESSION_TAKEN_OVER
     """For the client's DISCONNECT."""
 
@@ -310,7 +313,7 @@ def encode_disconnect(wanted: DisconnectWanted) -> bytes:
 
 
 def as_fields(value: Any) -> dict[str, Any]:
-    """A record's fields by name, as JSON has them; left out are those that have their default, and wills."""
+    """A record's JSON fields, without defaults and wills."""
     fields: dict[str, Any] = {}
     for name, field in value.__dataclass_fields__.items():
         given = getattr(value, name)
@@ -333,7 +336,7 @@ def decode_event(
     """Read an event.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     event = _decode(value, _EVENTS)
     if isinstance(event, ConnectRequested) and headers:
@@ -345,7 +348,7 @@ def decode_answer(value: bytes | None) -> SessionAnswer:
     """Read an answer.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     return _decode(value, _ANSWERS)
 
@@ -354,7 +357,7 @@ def decode_disconnect(value: bytes | None) -> DisconnectWanted:
     """Read a record of `tbmq.client.disconnect.<node>`.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     return _checked(lambda: from_fields(DisconnectWanted, _load(value)))
 
@@ -400,7 +403,7 @@ def from_fields(kind: type[T], fields: dict[str, Any]) -> T:
     """The reverse of `as_fields`.
 
     Raises:
-        KeyError, TypeError, ContractError: A field is missing or not of its type.
+        KeyError, TypeError, ContractError: A field is missing or has the wrong type.
     """
     given: dict[str, Any] = {}
     for name, field in kind.__dataclass_fields__.items():  # type: ignore[attr-defined]

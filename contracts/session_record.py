@@ -1,9 +1,13 @@
-"""The session records in `tbmq.client.session` (compacted): what a client's owner keeps of it.
+"""Records of `tbmq.client.session` (compacted): the session state that owners store.
 
-All records of a client stand in the partition of its client id, and only that partition's owner writes them. A key is
-the client id for the session itself, client id + U+0000 + filter for a subscription, and client id + U+0000 + U+0000 +
-`q2:` + packet id for an inbound QoS 2 exchange, `will:` + connection for a will (which stands in the record's headers,
-as will_record.py says), or `app` for how far an APPLICATION is. A tombstone ends what its key names.
+All records of a client are in the partition of its client id, and only that partition's owner writes them. The keys:
+
+* client id: the session.
+* client id + U+0000 + filter: a subscription.
+* client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
+  will (stored in the headers, see will_record.py), or `app` for an APPLICATION's progress.
+
+A tombstone deletes the entry.
 """
 
 from __future__ import annotations
@@ -29,7 +33,7 @@ from contracts.subscription_record import SEPARATOR
 from contracts.will_record import Will
 
 CONNECTED, LINGERING, OFFLINE = "connected", "lingering", "offline"
-"""States of a session: with a connection; without, but its will still waits at the node; without."""
+"""Session states: connected; disconnected while the node still delays its will; disconnected."""
 _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
@@ -37,10 +41,10 @@ _NO_WILL = Will("", b"")
 
 
 class Part(Enum):
-    """A part of a session that it has once."""
+    """An entry that occurs once per session."""
 
     PROGRESS = "app"
-    """How far an APPLICATION is."""
+    """An APPLICATION's position in its Kafka topic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,20 +56,20 @@ class WillPart:
 
 @dataclass(frozen=True, slots=True)
 class KeptWill:
-    """The will of a connection that is there or waits to be let in, or that is over and has a will that waits."""
+    """The stored will of an open or pending connection, or the delayed will of a closed one."""
 
     connection: str
     will: Will = _NO_WILL
     due_at_ms: int | None = None
-    """When it is to be published, if the session has not gone on by then; None while its connection's node has it."""
+    """When to publish it unless the session resumes; None while the connection's node is responsible for it."""
     begun_at_ms: int | None = None
-    """When its node was about to publish it, by the node's clock; None while it was not."""
+    """When its node began to publish it, by the node's clock; None if it has not."""
 
 
 KeyPart = str | int | Part | WillPart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
 Kept = Subscription | InboundExchange | Progress | KeptWill
-"""What is kept of a session beside the session itself."""
+"""The entries that are stored alongside a `SessionRecord`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +78,7 @@ class SessionRecord:
 
     state: str
     node: str
-    """Where its connection is, or was last."""
+    """The node of the current or last connection."""
     boot: str
     connection: str
     expiry: int
@@ -85,29 +89,29 @@ class SessionRecord:
     ended_at_ms: int = 0
     """When the connection ended; 0 while there is one."""
     is_persistent: bool = False
-    """Whether it has outlived, or was to outlive, a connection: messages may be stored for it."""
+    """Whether the session has ever been persistent, so that it may have stored messages."""
     pending: ConnectRequested | None = None
-    """The connection that waits until the present one has ended."""
+    """A connection that is waiting to take over from the current one."""
     sent: tuple[int, ...] = ()
-    """Offsets in `tbmq.msg.persisted` that were sent and not acknowledged, on connections before the present one."""
+    """Offsets in `tbmq.msg.persisted` that earlier connections sent without getting an acknowledgement."""
     is_sent_unknown: bool = False
-    """Whether nobody knows that, because the gateway died."""
+    """Whether `sent` is unknown because the gateway crashed."""
     warning: str = ""
-    """What whoever looks at the session should know of it."""
+    """A warning that administrators see with the session."""
     user_name: str | None = None
-    """As in the CONNECT of its connection, or its last one."""
+    """From the latest CONNECT."""
     address: str = ""
-    """The host that this came from; empty where that is not to be had."""
+    """The client's host; empty if unknown."""
     keep_alive: int = 0
-    """Seconds, as it asked for."""
+    """The requested keep alive in seconds."""
     clean_start: bool = False
-    """Whether it asked for one."""
+    """From the latest CONNECT."""
     is_cleared: bool = False
-    """Whether an administrator wants it ended: it is, as soon as its connection is over."""
+    """Whether an administrator has deleted it; that takes effect when its connection closes."""
 
     @property
     def expires_at_ms(self) -> int | None:
-        """When the session ends by itself; None for never, or while a connection keeps it."""
+        """When the session expires; None if it never does or is not offline."""
         if self.state != OFFLINE or self.expiry == NEVER:
             return None
         return self.ended_at_ms + self.expiry * 1_000
@@ -139,10 +143,10 @@ def will_key(client_id: str, connection: str) -> bytes:
 
 
 def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
-    """The client id, and what of it the key names.
+    """Split a key into the client id and the entry that it names.
 
     Raises:
-        RecordError: It is not of that form.
+        RecordError: It is malformed.
     """
     try:
         client_id, separator, part = (key or b"").decode().partition(SEPARATOR)
@@ -173,10 +177,10 @@ def headers_of(record: SessionRecord | Kept | None) -> Headers:
 def decode(
     key: bytes | None, value: bytes, headers: Sequence[tuple[str, bytes | None]] = ()
 ) -> SessionRecord | Kept:
-    """Read a record that is not a tombstone; the key tells its kind.
+    """Decode a record that is not a tombstone. The key determines its type.
 
     Raises:
-        RecordError: Key or value is not of the documented form.
+        RecordError: Key or value is malformed.
     """
     _, part = decode_key(key)
     try:

@@ -19,28 +19,28 @@ class StrategyName(StrEnum):
     """The available strategies."""
 
     ROUND_ROBIN = "round_robin"
-    """In turns over the group, whoever publishes."""
+    """Each member in turn, regardless of the publisher."""
     RANDOM = "random"
     """A uniformly random member."""
     HASH_CLIENTID = "hash_clientid"
-    """What one client publishes goes to one member."""
+    """All messages from one publisher go to the same member."""
     HASH_TOPIC = "hash_topic"
-    """What is published on one topic goes to one member."""
+    """All messages on one topic go to the same member."""
     STICKY = "sticky"
-    """All goes to one member, as long as that one is connected."""
+    """All messages go to one member while it stays connected."""
     LOCAL = "local"
-    """Any member on the gateway where it was published; where there is none, any at all."""
+    """A member on the publisher's gateway if there is one, otherwise any member."""
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Where a message comes from, as far as a strategy may look at that."""
+    """The attributes of a message that a strategy may use."""
 
     client_id: str = ""
-    """The publisher; empty when it is no MQTT client."""
+    """The publisher; empty if it is not an MQTT client."""
     topic: str = ""
     node: str = ""
-    """The gateway that took it; empty when none did."""
+    """The gateway that received it, or empty."""
 
 
 UNKNOWN = Origin()
@@ -65,7 +65,7 @@ class Strategy(Protocol):
     """Chooses for one group."""
 
     def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
-        """One of the candidates, of whom there is at least one."""
+        """Choose from a non-empty list of candidates."""
 
 
 class RoundRobin:
@@ -88,18 +88,18 @@ class Random:
 
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
         """See `Strategy`."""
-        return random.choice(candidates)  # noqa: S311 - nobody gains by guessing it  # nosec B311
+        return random.choice(candidates)  # noqa: S311 - not security-sensitive  # nosec B311
 
 
 class Hash:
-    """Rendezvous hashing: each (key, member) has a weight, and the heaviest member of a key gets its messages.
+    """Rendezvous hashing: a key's messages go to the member with the highest hash of (key, member).
 
-    So all dispatchers choose alike, and when a member leaves, or comes, nothing moves but its own. It takes a good
-    hash: with a checksum the weights would depend on each other, and some members would get far more than others.
+    All dispatchers agree, and a member that joins or leaves moves only its own keys. A checksum would correlate the
+    weights and skew the load, so this uses a cryptographic hash.
     """
 
     def __init__(self, key: Callable[[Origin], str]) -> None:
-        """Args: `key` is what messages for the same member have in common."""
+        """Args: messages with the same `key` go to the same member."""
         self._key = key
 
     def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
@@ -133,7 +133,7 @@ class Sticky:
 class Local:
     """A random member on the gateway where the message was published.
 
-    Not in turns: who is to choose from depends on the message, so turns could always pass over the same ones.
+    Round robin could starve members, because the candidates vary with the message.
     """
 
     def __init__(self) -> None:
@@ -157,15 +157,15 @@ _MAKERS: Mapping[StrategyName, Callable[[], Strategy]] = {
 
 @dataclass(frozen=True)
 class Strategies:
-    """Which group has which strategy."""
+    """The strategy of each share group."""
 
     default: StrategyName = StrategyName.ROUND_ROBIN
-    """Of groups that are not named."""
+    """For groups that are not in `by_name`."""
     by_name: Mapping[str, StrategyName] = field(default_factory=dict)
     """By the `<group>` of `$share/<group>/<filter>`, whatever the filter."""
 
     def of(self, group: str) -> Strategy:
-        """A strategy that remembers nothing yet, for a group (`$share/<group>/<filter>`)."""
+        """A new strategy instance for a group (`$share/<group>/<filter>`)."""
         share = parse_share(group)
         name = self.default if share is None else self.by_name.get(share.group, self.default)
         return _MAKERS[name]()
@@ -175,13 +175,13 @@ def parse_strategy(text: str) -> StrategyName:
     """The strategy of that name.
 
     Raises:
-        ValueError: There is none.
+        ValueError: The name is unknown.
     """
     try:
         return StrategyName(text.strip())
     except ValueError:
         raise ValueError(
-            f"{text.strip()!r} is no strategy of share groups: write one of {', '.join(StrategyName)}"
+            f"unknown share strategy {text.strip()!r}: use one of {', '.join(StrategyName)}"
         ) from None
 
 
@@ -189,7 +189,7 @@ def parse_strategies(text: str) -> dict[str, StrategyName]:
     """Strategies by group name, from `group=strategy;group=strategy`; a name may hold `=`, but no `;`.
 
     Raises:
-        ValueError: It is not of that form, a group is named twice, or no group can have the name.
+        ValueError: The text is malformed, or a group name is repeated or invalid.
     """
     found: dict[str, StrategyName] = {}
     for part in filter(None, map(str.strip, text.split(";"))):
@@ -197,7 +197,7 @@ def parse_strategies(text: str) -> dict[str, StrategyName]:
         group = group.strip()
         if not equals or not group or set("/+#") & set(group):
             raise ValueError(
-                f"strategy of a share group {part!r}: write group=strategy;group=strategy, the group as in "
+                f"invalid share strategy {part!r}: write group=strategy;group=strategy, the group as in "
                 "$share/<group>/<filter>"
             )
         if group in found:

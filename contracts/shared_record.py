@@ -1,12 +1,11 @@
-"""Records of shared subscriptions: `tbmq.msg.shared`, its state, and what a dispatcher writes on.
+"""Records of shared subscriptions: `tbmq.msg.shared`, its state, and the dispatchers' output.
 
-The router writes each message once for each (share group, filter) into `tbmq.msg.shared`: a routed record whose key and
-whose `filter` are `$share/<group>/<filter>`, the *group* for short. The partition's dispatcher chooses one member, and
-writes the record on: into the persisted log, or into the downlink `tbmq.msg.downlink.shared.<node>`.
+The router writes one routed record per (share group, filter) to `tbmq.msg.shared`. Its key and `filter` are
+`$share/<group>/<filter>`, the *group* for short. The partition's dispatcher chooses a member and forwards the record to
+the persisted log or to `tbmq.msg.downlink.shared.<node>`.
 
-The `id` of what a dispatcher writes lives in a number space of its own: source partition = `SOURCES` + its partition of
-`tbmq.msg.shared`, source offset = how many records it has written before. So the persisted log's rule of repeats
-(contracts.persisted_log.Repeats) holds for them as for the router's, whatever they were before.
+A dispatched record gets a new `id`: source partition = `SOURCES` + its partition of `tbmq.msg.shared`, source offset =
+the dispatcher's sequence number. Ids therefore ascend, as deduplication (contracts.persisted_log.Repeats) requires.
 """
 
 from __future__ import annotations
@@ -23,9 +22,9 @@ from contracts.routed_record import ROUTED_HEADERS, encode_id, is_of_rule
 from contracts.topics import SHARE_PREFIX
 
 SOURCES = 1_000_000
-"""Source partitions from here on are dispatchers'; no Kafka topic has so many."""
+"""The first source partition of dispatchers; above any real partition number."""
 MEMBER = "member"
-"""Header of a record in `tbmq.msg.downlink.shared.<node>`: the one client that it is for."""
+"""Header in `tbmq.msg.downlink.shared.<node>`: the recipient's client id."""
 _SEPARATOR = "\0"
 _MOST_DIGITS = 20
 
@@ -38,20 +37,20 @@ def is_group(name: str) -> bool:
 
 
 def is_of_dispatcher(source_partition: int) -> bool:
-    """Whether an `id` was given by a dispatcher. In `tbmq.msg.shared`: a message that comes back to its group."""
+    """Whether a dispatcher assigned the `id`. In `tbmq.msg.shared` this marks a message returned to its group."""
     return source_partition >= SOURCES and not is_of_rule(source_partition)
 
 
 def encode_headers(
     headers: RecordHeaders, partition: int, sequence: int, member: str | None = None
 ) -> list[tuple[str, bytes | None]]:
-    """The headers of what a dispatcher writes on.
+    """The headers of a record dispatched from `tbmq.msg.shared`.
 
     Args:
-        headers: As they came; the last three are a routed record's.
-        partition: The dispatcher's, of `tbmq.msg.shared`.
-        sequence: How many records it has written before.
-        member: For a downlink: whom the record is for.
+        headers: Those of the routed record.
+        partition: Its partition of `tbmq.msg.shared`.
+        sequence: The number of records dispatched from that partition so far.
+        member: The recipient, for a downlink record.
     """
     group = h.text(h.FILTER, headers[-1][1])
     return encode_dispatched(headers, SOURCES + partition, sequence, group, member)
@@ -60,7 +59,7 @@ def encode_headers(
 def encode_dispatched(
     headers: RecordHeaders, source: int, offset: int, group: str, member: str | None = None
 ) -> list[tuple[str, bytes | None]]:
-    """The headers of what any dispatcher writes on: as they came, under another id and for a group."""
+    """A routed record's headers with a new id, and with the group as the filter."""
     found = without_member(headers)[:-3]
     if member is not None:
         found.append((MEMBER, member.encode()))
@@ -76,53 +75,53 @@ def without_member(headers: RecordHeaders) -> list[tuple[str, bytes | None]]:
 
 
 def decode_member(headers: RecordHeaders) -> str:
-    """Whom a record of `tbmq.msg.downlink.shared.<node>` is for.
+    """The recipient of a record in `tbmq.msg.downlink.shared.<node>`.
 
     Raises:
-        RecordError: It does not say.
+        RecordError: The header is missing.
     """
     if not _has_member(headers):
         raise RecordError(
-            f"a record for a member of a share group has the header {MEMBER} before its last three"
+            f"a record for a share group member must have the header {MEMBER} before its last three"
         )
     return h.text(MEMBER, headers[-4][1])
 
 
 def _has_member(headers: RecordHeaders) -> bool:
-    # A publisher may have a header of this name too; only a dispatcher's `id` behind it makes it one of ours.
+    # A publisher could set this header too; it counts only together with a dispatcher's `id`.
     if len(headers) < 4 or headers[-4][0] != MEMBER or headers[-2][0] != ROUTED_HEADERS[1]:
         return False
     source = (headers[-2][1] or b"").partition(b":")[0]
-    # Python converts no number of thousands of digits, and no source has so many.
+    # `int` raises on strings with thousands of digits.
     return source.isdigit() and len(source) <= _MOST_DIGITS and is_of_dispatcher(int(source))
 
 
 @dataclass
 class DispatchState:
-    """What a dispatcher remembers of its partition, in `tbmq.msg.shared.state` (compacted, same partition number)."""
+    """A dispatcher's state, stored in the same partition number of `tbmq.msg.shared.state` (compacted)."""
 
     next_offset: int = 0
     """Everything in `tbmq.msg.shared` before this offset is dispatched."""
     sequence: int = 0
-    """How many records have been written on."""
+    """The number of records dispatched."""
     repeats: Repeats = field(default_factory=Repeats)
-    """By which the router's repeats are told."""
+    """The deduplication state for the router's records."""
 
 
 def encode_state_key(partition: int, group: str | None = None) -> bytes:
-    """The key of a partition's state, or of the mark that messages of a group are parked (its value: empty JSON)."""
+    """The key of a partition's state or, with a group, of its parked-messages marker (whose value is empty JSON)."""
     return (str(partition) if group is None else f"{partition}{_SEPARATOR}{group}").encode()
 
 
 def decode_state_key(key: bytes | None) -> str | None:
-    """The group of a mark's key; None for the partition's own.
+    """The group in a marker's key; None for the key of the partition's state.
 
     Raises:
-        RecordError: It is not of that form.
+        RecordError: It is malformed.
     """
     number, separator, group = h.text("key", key).partition(_SEPARATOR)
     if not number.isdigit() or (separator and not is_group(group)):
-        raise RecordError("the key of a record of the dispatchers' state is not of the documented form")
+        raise RecordError("a dispatcher state key is not of the documented form")
     return group if separator else None
 
 
@@ -137,7 +136,7 @@ def decode_state(value: bytes) -> DispatchState:
     """Read what `encode_state` wrote.
 
     Raises:
-        RecordError: It is not of that form.
+        RecordError: It is malformed.
     """
     try:
         fields = json_text.load(value)

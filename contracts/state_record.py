@@ -28,7 +28,7 @@ _ROUTER = "router/"
 _SINK = "sink/"
 _INTERVALS = 3
 """A component that misses this many records is unresponsive."""
-_LENIENCE_SECONDS = 3.0
+_GRACE_SECONDS = 3.0
 """Added for delays in Kafka and the reader."""
 
 
@@ -51,53 +51,53 @@ def failing_checks(failing: Iterable[tuple[str, str, int]]) -> tuple[FailingChec
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """Messages a second, over the last interval."""
+    """Messages per second over the last interval."""
 
     in_per_s: float = 0.0
-    """Publishes taken from clients."""
+    """Publishes received from clients."""
     out_per_s: float = 0.0
     """Messages sent, or queued, to clients."""
     dropped_per_s: float = 0.0
-    """Dropped or refused, on either way."""
+    """Dropped or rejected, in either direction."""
 
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """How long the router takes from a probe's sending to its last answer, in milliseconds."""
+    """Milliseconds from sending a probe to the router's last answer."""
 
     last: float
     p50: float
     p99: float
     probes: int
-    """Of so many probes, the last ones."""
+    """The number of recent probes in the sample."""
 
 
 @dataclass(frozen=True, slots=True)
 class RouterSeen:
-    """What a coordinator knows of the router by its probes' answers."""
+    """The router's state as a coordinator's probes report it."""
 
     generation: int | None = None
     """The newest that has answered."""
     table_version: tuple[int, ...] = ()
-    """For each partition of `tbmq.client.subscriptions`: what stands before it is in the router's table for certain."""
+    """For each partition of `tbmq.client.subscriptions`, the offset up to which the router's table is complete."""
     latency_ms: Latency | None = None
     outstanding_probes: int = 0
-    """Sent, and not answered. It grows while the router is down."""
+    """Unanswered probes. The number grows while the router is down."""
     backlog: int | None = None
-    """Records of `tbmq.msg.all` before the newest probe that the router has not proven to have routed."""
+    """Records of `tbmq.msg.all` before the newest probe that are not confirmed as routed."""
     routed: tuple[int, ...] = ()
-    """For each partition of `tbmq.msg.all`: all before this offset is proven to be routed."""
+    """For each partition of `tbmq.msg.all`, the offset before which routing is confirmed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Authentication:
-    """The authentication providers that are in force at a gateway."""
+    """A gateway's active authentication providers."""
 
     providers: tuple[str, ...] = ()
     source: str = "none"
     """Where their order comes from: `environment`, `database`, or `none` (all clients are accepted)."""
     error: str | None = None
-    """Why what the database says is not in force."""
+    """Why the configuration in the database could not be applied."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,26 +165,26 @@ class RouterState:
     trigger: str = ""
     """`realtime`, `microbatch` or `available-now`."""
     rollover_seconds: float | None = None
-    """After what time the next generation takes over; null: never."""
+    """The interval between rollovers; null disables them."""
     generation: int = 1
     generation_started_at_ms: int = 0
     rollovers: int = 0
     """Since it started."""
     postponed_rollovers: int = 0
-    """Since the generation was behind, or there was no gateway."""
+    """Postponed because the generation was behind, or no gateway was running."""
     last_rollover_ms: int | None = None
     """How long the last one took."""
     restarts: int = 0
-    """Of the query, other than by rollovers."""
+    """Query restarts, excluding rollovers."""
     last_failure: str | None = None
     quarantine: tuple[str, ...] = ()
-    """Kafka topics that are not written to since they are missing."""
+    """Kafka topics that are skipped because they are missing."""
     missing: tuple[str, ...] = ()
-    """These, and topics of applications that are missing, which are looked for."""
+    """The quarantined topics, plus missing application topics that the router polls for."""
     shapes: int = 0
     """Distinct shapes of filters in the plan."""
     routed: tuple[int, ...] = ()
-    """For each partition of `tbmq.msg.all`: all before this offset is routed; how far beyond, coordinators know."""
+    """For each partition of `tbmq.msg.all`, a lower bound of the routed offset. Coordinators report a newer one."""
     failing: tuple[FailingCheck, ...] = ()
     router_id: str = ""
     """Empty from a version without standbys."""
@@ -253,7 +253,7 @@ def node_of(key: bytes | None) -> str | None:
     node = name.removeprefix(_GATEWAY)
     try:
         if node == name:
-            raise RecordError(f"{name[:100]!r} is the key of no part's state")
+            raise RecordError(f"{name[:100]!r} is not a valid state record key")
         validate_node(node)
     except ContractError as error:
         raise RecordError(str(error)) from None
@@ -264,7 +264,7 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
     """Read a record that is not a tombstone.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     if key is not None and key.startswith(_SINK.encode()):
         sink = typed_json.load(SinkState, value, "a sink's state")
@@ -279,7 +279,7 @@ def decode(key: bytes | None, value: bytes | None) -> ComponentState:
         return router
     state = typed_json.load(GatewayState, value, f"the state of {node}")
     if state.node != node:
-        raise RecordError(f"the state of {node} says that it is that of another")
+        raise RecordError(f"the state of {node} does not match its key")
     return state
 
 
@@ -297,9 +297,9 @@ def validate_edge_state(node: str, key: bytes | None, value: bytes | None) -> No
 
 def silent_after(state: ComponentState) -> float:
     """Seconds without another record after which the component is unresponsive."""
-    return state.interval_s * _INTERVALS + _LENIENCE_SECONDS
+    return state.interval_s * _INTERVALS + _GRACE_SECONDS
 
 
 def percentile(ascending: tuple[float, ...], part: float) -> float:
-    """The smallest of some numbers, in ascending order, that this part of them does not exceed."""
+    """The nearest-rank percentile of sorted values; `part` is a fraction from 0 to 1."""
     return ascending[max(0, ceil(part * len(ascending)) - 1)]

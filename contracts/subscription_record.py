@@ -1,4 +1,4 @@
-"""The subscription record in `tbmq.client.subscriptions` (compacted): who wants what, and where it is to go.
+"""Records of `tbmq.client.subscriptions` (compacted): each subscription and its delivery target.
 
 Key = client id + U+0000 + filter as subscribed (share prefix included), value = JSON; a tombstone unsubscribes. The
 partition is `kafka_topics.subscription_partition(filter)`.
@@ -14,11 +14,11 @@ from contracts.errors import RecordError
 
 SEPARATOR = "\0"
 NODE_KIND = "node"
-"""A client that is served while it is connected."""
+"""A non-persistent client, which gets messages only while connected."""
 DEVICE_KIND = "device"
-"""A client with a persistent session: what comes at QoS 1 and 2 waits for it in the log of all such clients."""
+"""A persistent client whose QoS 1 and 2 messages are queued in `tbmq.msg.persisted`."""
 APPLICATION_KIND = "app"
-"""A client with a persistent session for which that waits in a Kafka topic of its own."""
+"""A persistent client whose QoS 1 and 2 messages are queued in its own Kafka topic."""
 CLAIMED, HELD = 0, 1
 """The `qos` of an exclusive filter's record: while it is claimed, and once the claim has won."""
 
@@ -32,26 +32,27 @@ class SubscriptionRecord:
     filter: str
     """The topic filter, without share prefix."""
     node: str
-    """The gateway that the client is connected to; for the kinds `device` and `app`, was when it subscribed."""
+    """The client's gateway; for the kinds `device` and `app`, as of the time it subscribed."""
     qos: int = 0
     """Maximum QoS that was granted."""
     share_group: str | None = None
     """The group's name for a shared subscription."""
     no_local: bool = False
-    """MQTT 5: not to be sent what the client itself published."""
+    """MQTT 5: do not deliver the client's own publishes."""
     retain_as_published: bool = False
     """MQTT 5: keep the RETAIN flag as published."""
     retain_handling: int = 0
     """MQTT 5: 0 send retained, 1 only for a new subscription, 2 never."""
     subscription_id: int | None = None
-    """MQTT 5: the identifier to send along, 1 to 268,435,455."""
+    """MQTT 5: the Subscription Identifier, 1 to 268,435,455."""
     kind: str = NODE_KIND
     """What kind of subscriber it is: `NODE_KIND`, `DEVICE_KIND` or `APPLICATION_KIND`."""
     target: str | None = None
-    """Of the kind `app`: the end of its Kafka topic's name (`kafka_topics.application_suffix`), or where the
-    subscription is shared, of the entity's (`application_shares.share_target`)."""
+    """For the kind `app`: the suffix of its Kafka topic (`kafka_topics.application_suffix`), or of the
+    shared-subscription topic (`application_shares.share_target`).
+    """
     online: bool = True
-    """Of a shared subscription: whether its client is connected, so that the group's messages may go to it."""
+    """For a shared subscription: whether the client is connected and can receive the group's messages."""
 
     @property
     def subscribed_filter(self) -> str:
@@ -68,7 +69,7 @@ def decode_key(key: bytes | None) -> tuple[str, str]:
     """The (client id, filter as subscribed) of a key.
 
     Raises:
-        RecordError: It is not of that form.
+        RecordError: It is malformed.
     """
     try:
         client_id, separator, subscribed_filter = (key or b"").decode().partition(SEPARATOR)
@@ -80,7 +81,7 @@ def decode_key(key: bytes | None) -> tuple[str, str]:
 
 
 def encode_value(record: SubscriptionRecord) -> bytes:
-    """The record's JSON; fields that have their default are left out, but for those that routing needs."""
+    """The record's JSON. Defaults are omitted, except in the fields that routing needs."""
     value: dict[str, Any] = {
         "filter": record.filter,
         "kind": record.kind,
@@ -101,7 +102,7 @@ def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:
     """Read a subscription that is not a tombstone.
 
     Raises:
-        RecordError: Key or value is not of the documented form.
+        RecordError: Key or value is malformed.
     """
     client_id, _ = decode_key(key)
     try:
@@ -120,7 +121,7 @@ def decode(key: bytes | None, value: bytes) -> SubscriptionRecord:
             target=None if (target := fields.get("target")) is None else str(target),
             online=fields.get("online") is not False,
         )
-    # JSON can nest deeper than Python recurses, and hold numbers that are no integer.
+    # Deep nesting raises RecursionError, and Infinity raises OverflowError.
     except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError):
         raise RecordError(
             "a subscription's value is not a JSON object with at least filter and node"

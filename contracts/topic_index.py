@@ -69,13 +69,13 @@ class TopicIndex(Generic[T]):
         self._numbers[topic] = number
         levels = _levels(topic)
         for named, level in zip(self._names, levels, strict=False):
-            having = named.get(level)
-            if having is None:
+            members = named.get(level)
+            if members is None:
                 named[level] = number
-            elif isinstance(having, int):
-                named[level] = BitMap((having, number))
+            elif isinstance(members, int):
+                named[level] = BitMap((members, number))
             else:
-                having.add(number)
+                members.add(number)
         self._counts[len(levels)].add(number)
         if topic.startswith("$"):
             self._dollar.add(number)
@@ -88,13 +88,13 @@ class TopicIndex(Generic[T]):
             return None
         levels = _levels(topic)
         for named, level in zip(self._names, levels, strict=False):
-            having = named[level]
-            if isinstance(having, int):
+            members = named[level]
+            if isinstance(members, int):
                 del named[level]
                 continue
-            having.remove(number)
-            if len(having) == 1:
-                named[level] = having.min()
+            members.remove(number)
+            if len(members) == 1:
+                named[level] = members.min()
         self._counts[len(levels)].remove(number)
         self._dollar.discard(number)
         value, self._values[number], self._topics[number] = self._values[number], None, None
@@ -120,7 +120,7 @@ class TopicIndex(Generic[T]):
             topic, value = self._topics[number], self._values[number]
             if topic is None or value is None:
                 continue
-            # A number that was free meanwhile may be another topic's by now.
+            # After a removal, the number may have been reused for another topic.
             if (is_deep or self._removals != removals) and not matches(filter, topic):
                 continue
             yield value
@@ -130,15 +130,15 @@ class TopicIndex(Generic[T]):
         sets = []
         for named, level in zip(self._names, wanted, strict=False):
             if level not in ("+", "#"):
-                having = named.get(level)
-                if having is None:
+                members = named.get(level)
+                if members is None:
                     return BitMap()
-                sets.append(BitMap((having,)) if isinstance(having, int) else having)
+                sets.append(BitMap((members,)) if isinstance(members, int) else members)
         if wanted[-1] != "#":
             sets.append(self._counts[min(len(wanted), _DEPTH + 1)])
         elif (
             wanted[-2:-1] in ([], ["+"]) or len(wanted) > _DEPTH + 1
-        ):  # else, what has the one before has enough
+        ):  # otherwise the literal level before # already implies the depth
             sets.append(BitMap.union(*self._counts[len(wanted) - 1 :]))  # "a/#" matches "a" as well
         sets.sort(key=len)
         found = sets[0].copy()
@@ -146,7 +146,7 @@ class TopicIndex(Generic[T]):
             if not found:
                 break
             found &= each
-        if wanted[0] in ("+", "#"):  # one at the front never matches what begins with $ [MQTT-4.7.2-1]
+        if wanted[0] in ("+", "#"):  # a leading wildcard never matches a $ topic [MQTT-4.7.2-1]
             found -= self._dollar
         return found
 

@@ -1,6 +1,6 @@
 """Topic grammar: validate, split, shapes, and `matches`, the oracle that every matcher is tested against.
 
-Matching in SluiceMQ is a join, not a trie. A filter's *shape* says where its wildcards stand; for each shape in use a
+Matching in SluiceMQ is a join, not a trie. A filter's *shape* says where its wildcards are; for each shape in use a
 topic has exactly one filter of that shape that matches it, its *candidate key*. So the filters that match a topic are
 those table rows whose filter is the topic itself or one of its candidate keys.
 """
@@ -17,7 +17,7 @@ from contracts.errors import TopicError
 MAX_TOPIC_BYTES = 65_535  # a UTF-8 encoded string has a two-byte length [MQTT-4.7.3-3]
 SHARE_PREFIX = "$share/"
 QUEUE_PREFIX = "$queue/"
-"""`$queue/<filter>` is `$share/$queue/<filter>`: the one share group whose members need not name it."""
+"""`$queue/<filter>` is shorthand for `$share/$queue/<filter>`."""
 EXCLUSIVE_PREFIX = "$exclusive/"
 
 
@@ -29,29 +29,31 @@ class ShareFilter(NamedTuple):
 
 
 def canonical_filter(filter: str) -> str:
-    """The one way in which a filter is written everywhere behind the packet: `$queue/f` as `$share/$queue/f`.
+    """Normalize `$queue/f` to `$share/$queue/f`.
 
-    So whoever subscribes to either is in the same group, and no other part knows that there are two ways.
+    Both spellings join the same group, and code beyond the packet decoder sees only one.
     """
     return SHARE_PREFIX + filter if filter.startswith(QUEUE_PREFIX) else filter
 
 
 def validate_topic(topic: str) -> None:
-    """Check a topic name as a publisher may use it.
+    """Validate the topic name of a publish.
 
     Raises:
-        TopicError: It is empty, holds a wildcard or U+0000, or is longer than 65,535 bytes of UTF-8.
+        TopicError: It is empty, contains a wildcard or U+0000, or is longer than 65,535 bytes of UTF-8.
     """
     if "+" in topic or "#" in topic:
-        raise TopicError(f"topic {_shown(topic)} holds a wildcard: publish without + and #")  # [MQTT-3.3.2-2]
+        raise TopicError(
+            f"topic {_shown(topic)} contains a wildcard: publish without + and #"
+        )  # [MQTT-3.3.2-2]
     _validate_name(topic, "topic")
 
 
 def validate_filter(filter: str) -> None:
-    """Check a topic filter as a subscriber may use it, `$share/<group>/<filter>` and `$queue/<filter>` included.
+    """Validate a topic filter, which may be `$share/<group>/<filter>` or `$queue/<filter>`.
 
     Raises:
-        TopicError: It is empty, too long, holds U+0000, or a wildcard does not fill its level (`#` only as the last).
+        TopicError: It is empty, too long, contains U+0000, a wildcard does not fill its level, or `#` is not last.
     """
     _validate_name(canonical_filter(filter), "filter")
     share = parse_share(filter)
@@ -64,10 +66,10 @@ def validate_filter(filter: str) -> None:
 
 
 def parse_share(filter: str) -> ShareFilter | None:
-    """Take `$share/<group>/<filter>` apart, or `$queue/<filter>`; None for a filter that is not shared.
+    """Parse `$share/<group>/<filter>` or `$queue/<filter>`; None if the filter is not shared.
 
     Raises:
-        TopicError: The group is empty or holds a wildcard, or no filter follows it.
+        TopicError: The group is empty or contains a wildcard, or no filter follows it.
     """
     canonical = canonical_filter(filter)
     if not canonical.startswith(SHARE_PREFIX):
@@ -88,21 +90,20 @@ def is_exclusive(filter: str) -> bool:
 
 
 def parse_exclusive(filter: str) -> str | None:
-    """The filter, possibly empty, behind `$exclusive/`; None for one that is not exclusive."""
+    """The possibly empty filter after `$exclusive/`; None without that prefix."""
     return filter.removeprefix(EXCLUSIVE_PREFIX) if is_exclusive(filter) else None
 
 
 def stays_within_level(name: str) -> bool:
-    """Whether a client id or user name may stand for a placeholder: it is one level of a topic, and only that.
+    """Whether a client id or user name is one literal topic level, and so can safely replace a placeholder.
 
-    With `/` it would reach into what another client's rule covers, with `+` and `#` it would be a wildcard in a filter,
-    and names that begin with `$` are the broker's.
+    A `/` could reach another client's topics, `+` and `#` would be wildcards, and a leading `$` is reserved.
     """
     return bool(name) and not name.startswith("$") and not any(sign in name for sign in "/+#\0")
 
 
 def matches(filter: str, topic: str) -> bool:
-    """Tell whether a filter (without share prefix) matches a topic. Plain and slow: the oracle for all others."""
+    """Whether a filter (without share prefix) matches a topic. The slow reference for all other matchers."""
     wanted, given = filter.split("/"), topic.split("/")
     if topic.startswith("$") and wanted[0] in ("+", "#"):
         return False  # [MQTT-4.7.2-1]
@@ -140,7 +141,7 @@ class Shape:
         """Read what `text` wrote.
 
         Raises:
-            TopicError: It is not of that form.
+            TopicError: It is malformed.
         """
         try:
             depth, plus, tail = text.split(":")
@@ -191,7 +192,7 @@ def _validate_name(name: str, what: str) -> None:
     if not name:
         raise TopicError(f"the {what} is empty: give it at least one character")  # [MQTT-4.7.3-1]
     if "\0" in name:
-        raise TopicError(f"{what} {_shown(name)} holds U+0000, which MQTT forbids")  # [MQTT-4.7.3-2]
+        raise TopicError(f"{what} {_shown(name)} contains U+0000, which MQTT forbids")  # [MQTT-4.7.3-2]
     # Only a name near the limit needs encoding: a character has at most four bytes.
     if len(name) * 4 > MAX_TOPIC_BYTES and len(name.encode("utf-8", "surrogatepass")) > MAX_TOPIC_BYTES:
         raise TopicError(f"the {what} is longer than {MAX_TOPIC_BYTES} bytes of UTF-8: shorten it")

@@ -1,4 +1,4 @@
-"""Records of traces: `tbmq.sys.trace` switches one on or off for all gateways, `tbmq.sys.trace.steps` is what they saw.
+"""Trace records: `tbmq.sys.trace` starts and stops traces on all gateways; `tbmq.sys.trace.steps` has the results.
 
 A switch: key = the trace's id, value = JSON. A step: key = node id, value = JSON. Neither ever holds a payload.
 """
@@ -16,7 +16,7 @@ from contracts.errors import RecordError, TopicError
 from contracts.topics import matches, validate_filter
 
 LONGEST_SECONDS = 3_600
-"""A trace ends by itself after an hour, as its records do."""
+"""The longest trace, equal to the retention of its records."""
 MAX_TRACES = 16
 """Active at a time; nodes ignore further ones."""
 _HIGHEST_MS = 1 << 53
@@ -26,14 +26,14 @@ _STEP_FIELDS = {"publish": str, "message": str, "topic": str, "left_out": int, "
 
 @dataclass(frozen=True, slots=True)
 class TraceSwitch:
-    """What is to be traced, and until when."""
+    """A trace's criteria and end time."""
 
     trace: str
-    """Its id."""
+    """The trace id."""
     client_id: str | None
-    """What this client publishes and gets; None: it does not depend on the client."""
+    """Trace the messages from and to this client."""
     filter: str | None
-    """What is published on topics that match; None: likewise. With both, either is enough."""
+    """Trace the messages that match this filter. If both criteria are set, either is enough."""
     until_ms: int
     """When it ends, ms since 1970; 0: now."""
 
@@ -54,24 +54,24 @@ def decode_switch(key: bytes | None, value: bytes | None) -> TraceSwitch:
     """Read a switch.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     trace = h.text("key", key)
     try:
         found = json_text.load(value or b"")
         client_id, filter, until_ms = found.get("client"), found.get("filter"), found["until_ms"]
-        is_right = (
+        is_valid = (
             bool(trace)
             and type(until_ms) is int
             and 0 <= until_ms <= _HIGHEST_MS
             and all(each is None or (isinstance(each, str) and each) for each in (client_id, filter))
             and not (client_id is None and filter is None and until_ms)
         )
-        if is_right and filter is not None:
+        if is_valid and filter is not None:
             validate_filter(filter)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, TopicError):
-        is_right = False
-    if not is_right:
+        is_valid = False
+    if not is_valid:
         raise RecordError("a trace is not a JSON object with client or filter, and until_ms")
     return TraceSwitch(trace, client_id, filter, until_ms)
 
@@ -85,11 +85,11 @@ def decode_step(value: bytes | None) -> dict[str, Any]:
     """Read a step.
 
     Raises:
-        RecordError: It is not of the documented form.
+        RecordError: It is malformed.
     """
     try:
         found = json_text.load(value or b"")
-        is_right = (
+        is_valid = (
             isinstance(found["step"], str)
             and isinstance(found["node"], str)
             and isinstance(found["traces"], list)
@@ -99,8 +99,8 @@ def decode_step(value: bytes | None) -> dict[str, Any]:
             and ("kafka" not in found or _is_position(found["kafka"]))
         )
     except (ValueError, KeyError, TypeError, RecursionError):
-        is_right = False
-    if not is_right:
+        is_valid = False
+    if not is_valid:
         raise RecordError("a step of a trace is not a JSON object with step, node, traces and at_ms")
     return dict(found)
 

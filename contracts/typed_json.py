@@ -1,8 +1,7 @@
-"""Dataclasses as JSON objects and back, each field checked against its type.
+"""Converts dataclasses to and from JSON objects, checking each field's type.
 
-Types that a field may have: str, int, float, bool, None, other such dataclasses, `tuple[X, ...]`, `Mapping[str, X]`,
-and unions of them. Fields that are left out have their default; those that are not known are passed over, so newer
-writers may say more.
+Supported types: str, int, float, bool, None, nested dataclasses, `tuple[X, ...]`, `Mapping[str, X]` and their unions.
+Missing fields take their default. Unknown fields are ignored, for forward compatibility.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ _HIGHEST = (1 << 63) - 1
 
 
 def dump(record: Any) -> bytes:
-    """A dataclass as JSON, all its fields."""
+    """Serialize all fields of a dataclass."""
     return json.dumps(plain(record), ensure_ascii=False, separators=(",", ":")).encode()
 
 
 def plain(value: Any) -> Any:
-    """A value of such a type as JSON has it."""
+    """Convert a value to dicts, lists and scalars."""
     if is_dataclass(value):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
     if isinstance(value, Mapping):
@@ -45,10 +44,10 @@ def load(kind: type[T], value: bytes | None, what: str) -> T:
     Args:
         kind: Its class.
         value: The JSON.
-        what: What it is called, for the error.
+        what: Its name in error messages.
 
     Raises:
-        RecordError: It is not of that form.
+        RecordError: It is malformed.
     """
     try:
         return cast(T, _read(kind, json_text.load(value or b"")))
@@ -58,7 +57,7 @@ def load(kind: type[T], value: bytes | None, what: str) -> T:
 
 
 class _FieldError(ValueError):
-    """A field is missing, or not of its type."""
+    """A field is missing or has the wrong type."""
 
 
 @cache
@@ -86,14 +85,14 @@ def _read_scalar(kind: Any, value: Any) -> Any:
         return value
     if kind is int and type(value) is int and abs(value) <= _HIGHEST:
         return value
-    raise _FieldError(f"a {type(value).__name__} stands where something else must")
+    raise _FieldError(f"unexpected {type(value).__name__}")
 
 
 def _read_any(kinds: tuple[Any, ...], value: Any) -> Any:
     for kind in kinds:
         if (kind is NoneType) == (value is None):
             return _read(kind, value)
-    raise _FieldError("null stands where it cannot")
+    raise _FieldError("unexpected null")
 
 
 def _read_fields(kind: type[Any], given: dict[str, Any]) -> Any:
@@ -103,7 +102,7 @@ def _read_fields(kind: type[Any], given: dict[str, Any]) -> Any:
             try:
                 found[field.name] = _read(hints[field.name], given[field.name])
             except (_FieldError, OverflowError):
-                raise _FieldError(f"{field.name} is not of its type") from None
+                raise _FieldError(f"{field.name} has the wrong type") from None
         elif field.default is MISSING and field.default_factory is MISSING:
             raise _FieldError(f"{field.name} is missing")
     return kind(**found)

@@ -1,4 +1,4 @@
-"""The time of the day as records have it."""
+"""Wall-clock timestamps for records."""
 
 from __future__ import annotations
 

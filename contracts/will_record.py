@@ -1,8 +1,7 @@
-"""Wills: what a client's `connect` brings, and its owner keeps until the will is published or void.
+"""The encoding of wills, which the session owner stores until they are published or discarded.
 
-A will stands in a record's headers: in those of the `connect` in `tbmq.client.session.event.request`, and in those of
-the record that its owner keeps in `tbmq.client.session`. So it takes hardly more room than it took in its packet,
-whatever is in it, and fits wherever a publish fits.
+A will is carried in record headers, both in the `connect` event and in `tbmq.client.session`. Headers need no escaping,
+so a will is barely larger than in its packet and fits wherever a publish fits.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from contracts import headers as h
 from contracts.errors import RecordError
 
 WILL = "will"
-"""Header of a publish record that is a will: the connection whose will it is."""
+"""Marks a publish record as a will. The value is the connection id."""
 
 _TOPIC, _DELAY, _PAYLOAD = "will-topic", "will-delay", "will-payload"
 _UINT32 = 0xFFFF_FFFF
@@ -22,16 +21,14 @@ _UINT32 = 0xFFFF_FFFF
 
 @dataclass(frozen=True, slots=True)
 class Will:
-    """A message that waits for its client to be lost."""
+    """A client's Will Message."""
 
     topic: str
-    """Where it is published."""
     payload: bytes
-    """What is published."""
     headers: tuple[tuple[str, bytes], ...] = ()
-    """Those of its publish record, but for `published-at`, `will` and `routes`, which it gets when it is published."""
+    """The publish record's headers, except `published-at`, `will` and `routes`, which are added on publication."""
     delay: int = 0
-    """Will Delay Interval in seconds: so long it waits, unless its session ends before."""
+    """The Will Delay Interval in seconds. The end of the session cuts it short."""
 
     @property
     def qos(self) -> int:
@@ -40,13 +37,13 @@ class Will:
 
     @property
     def size(self) -> int:
-        """Bytes that it takes in a record, about."""
+        """Its approximate size in a record, in bytes."""
         return (
             len(self.topic) + len(self.payload) + sum(len(name) + len(value) for name, value in self.headers)
         )
 
     def published(self, connection: str, now_ms: int) -> h.Headers:
-        """The headers of its publish record; its expiry runs from this moment on (§3.1.3.2.4)."""
+        """The headers of its publish record. The message expiry starts now (§3.1.3.2.4)."""
         found: h.Headers = []
         for name, value in self.headers:
             found.append((name, value))
@@ -56,12 +53,12 @@ class Will:
 
 
 def will_header(connection: str) -> tuple[str, bytes]:
-    """The header of a publish record that is a will; by it, whoever takes over from a gateway finds the will."""
+    """The header by which an owner finds a will that a lost gateway has already published."""
     return (WILL, connection.encode())
 
 
 def encode(will: Will) -> h.Headers:
-    """The headers in which a will stands in another record."""
+    """The headers that embed a will in another record."""
     return [
         (_TOPIC, will.topic.encode()),
         (_DELAY, str(will.delay).encode()),
@@ -74,7 +71,7 @@ def decode(headers: Sequence[tuple[str, bytes | None]]) -> Will | None:
     """Read the will in a record's headers; None where there is none.
 
     Raises:
-        RecordError: They are not of that form.
+        RecordError: They are malformed.
     """
     if not headers or headers[0][0] != _TOPIC:
         return None

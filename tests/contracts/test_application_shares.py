@@ -1,4 +1,4 @@
-"""Names of entities tell their filters, no two are the same, and Kafka takes them all."""
+"""Shared-subscription topic names are reversible, unique and valid in Kafka."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Answers to administrators' commands: golden bytes, round trips, and what is none."""
+"""Command answers: golden bytes, round trips and malformed records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The delayed record: its golden bytes, what `$delayed/…` may say, and what becomes of its headers."""
+"""Delayed records: golden bytes, `$delayed/…` parsing, and the headers on publication."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_the_expiry_begins_when_it_is_published() -> None:
 
 @pytest.mark.parametrize(("taken_by", "node"), [(b"gw2", b"gw2"), (b"", b"gw1"), (None, b"gw1")])
 def test_what_no_gateway_took_is_its_publishers(taken_by: bytes | None, node: bytes) -> None:
-    """Somebody has to see to it that retained records stand in the right order (coordinator.retained.tail)."""
+    """Some node must be responsible for the order of retained records (coordinator.retained.repairs)."""
     assert delayed_record.published_headers([("node", taken_by), ("due-at", b"9")], 77, "gw1") == [
         ("node", node)
     ]

@@ -1,6 +1,6 @@
-"""Whatever stands in Kafka, a decoder reads it or says RecordError: one poison record must never stop a reader (I10).
+"""Every decoder either succeeds or raises RecordError, so a poison record cannot stop a reader (I10).
 
-The decoders are found by their names, and what to give them follows from their signatures; so a new one is tried too.
+Decoders are discovered by name and their inputs derived from their signatures, so new ones are covered automatically.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ NAMES = sorted(
     }
     | {"type", "marks", "seen", "next", "sequence", "repeats", "pending", "due_at_ms"}
 )
-"""Of fields in JSON."""
+"""JSON field names."""
 WORDS = sorted(
     {
         "node",
@@ -81,7 +81,7 @@ MONSTERS = [
     b'"\\ud800"',
     b"\xff\xfe",
 ]
-"""Deeper than Python recurses, longer than it counts, and what is no text."""
+"""Excessive nesting, huge numbers and invalid text."""
 
 scalars = st.one_of(
     st.none(),
@@ -114,7 +114,7 @@ SEEDS = [
     b"[1,2]",
     b"0:1,2:3",
 ]
-"""Valid records of all kinds, to be spoiled."""
+"""Valid records of all kinds, as seeds for mutation."""
 
 
 def spoil(value: Any, draw: st.DrawFn) -> Any:
@@ -131,7 +131,7 @@ def spoil(value: Any, draw: st.DrawFn) -> Any:
 
 @st.composite
 def spoilt(draw: st.DrawFn) -> bytes:
-    """A valid record, or one of which a field or a byte is another."""
+    """A valid record, possibly with one field or byte changed."""
     seed = draw(st.sampled_from(SEEDS))
     match draw(st.integers(0, 3)):
         case 0:
@@ -180,7 +180,7 @@ BY_ANNOTATION: dict[str, st.SearchStrategy[Any]] = {
     "Sequence[tuple[str, bytes | None]]": header_lists,
     "Sequence[tuple[str, bytes | None]] | None": st.none() | header_lists,
 }
-"""What a decoder may be given, by what its parameters say that they are."""
+"""Input strategies by parameter type."""
 
 
 def parameters_of(decode: Callable[..., Any]) -> dict[str, str]:
@@ -205,7 +205,7 @@ def test_a_decoder_reads_it_or_says_record_error(decode: Callable[..., Any]) -> 
 
 
 def assert_texts(found: object) -> None:
-    """Every string in it can be written again: who reads a record often writes parts of it on."""
+    """Every decoded string must be encodable, because readers often forward parts of a record."""
     if isinstance(found, str):
         found.encode()
     elif is_dataclass(found):
@@ -220,7 +220,7 @@ def assert_texts(found: object) -> None:
 
 
 def shapes(monster: bytes) -> dict[str, list[tuple[str, bytes]]]:
-    """Lists of headers with a monster in each place where a decoder looks."""
+    """Header lists with a pathological value in each position that a decoder reads."""
     source = monster + b":1"
     return {
         "everywhere": [(name, monster) for name in (*HEADER_NAMES, *ROUTED_HEADERS)],
@@ -254,7 +254,7 @@ def test_no_decoder_chokes_on_a_monster(decode: Callable[..., Any], shape: str, 
 
 @pytest.mark.parametrize("half", [b"\\ud800", b"\\uDFFFx", b"\xed\xa0\x80"])
 def test_half_a_surrogate_pair_is_no_text(half: bytes) -> None:
-    """Neither UTF-8 nor Arrow could be made of it: a gateway, or the router, would stop at each publish it matches."""
+    """It cannot be converted to UTF-8 or Arrow, so each matching publish would crash a gateway or the router."""
     for decode in (
         lambda: subscription_record.decode(b"c\0#", b'{"filter":"#","node":"%b","qos":1}' % half),
         lambda: publish_record.decode_routes(b'[{"filter":"#","kind":"node","node":"%b"}]' % half),

@@ -1,4 +1,4 @@
-"""Gateways' counters: golden bytes, and what is not of the form."""
+"""Historical records: golden bytes and malformed records."""
 
 import pytest
 

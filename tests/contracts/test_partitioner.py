@@ -1,4 +1,4 @@
-"""Kafka's partitioner: pinned values, of which the first ones stand in Kafka's own tests."""
+"""Kafka's partitioner against pinned values; the first ones come from Kafka's own tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the persisted log amounts to is the same however it is cut, and the store plus the rest give it to a reader."""
+"""Folding the persisted log is independent of batch boundaries; the store plus the remaining log equals the whole."""
 
 import itertools
 from collections.abc import Iterable
@@ -32,7 +32,7 @@ def message(
 
 @st.composite
 def logs(draw: st.DrawFn) -> list[Record]:
-    """Any records with ascending offsets: replays, late and repeated events, offsets that name nothing."""
+    """Records with ascending offsets, including replays, late and duplicate events, and unknown offsets."""
     records: list[Record] = []
     offset = 0
     for gap in draw(st.lists(st.sampled_from([1, 1, 1, 2, 65_535]), max_size=40)):
@@ -55,7 +55,7 @@ Backlogs = dict[str, Backlog[Message]]
 
 
 class ModelStore:
-    """The least that a store must do."""
+    """A minimal store."""
 
     def __init__(self) -> None:
         self.position: Position | None = None
@@ -91,7 +91,7 @@ def read(log: Iterable[Record], repeats: Repeats, backlogs: Backlogs) -> None:
 
 
 def stored(log: list[Record], cuts: list[int]) -> ModelStore:
-    """The store after the log was folded in pieces, the first of them from nothing."""
+    """The store after folding the log in batches, starting empty."""
     store = ModelStore()
     bounds = [0, *sorted(min(cut, len(log)) for cut in cuts), len(log)]
     for begin, end in itertools.pairwise(bounds):
@@ -188,7 +188,7 @@ SENT = st.lists(st.tuples(st.integers(0, 3), st.sampled_from(CLIENTS), st.sample
 def test_each_client_has_each_message_once_however_often_it_is_routed(
     sent: list[tuple[int, str, str]], data: st.DataObject
 ) -> None:
-    """Two routers write all that is sent, each by filters in an order of its own, now the one and now the other."""
+    """Two routers write every message, interleaved and each with its own filter order."""
     orders = [data.draw(st.permutations("fgh")) for _ in range(2)]
     written = [
         [

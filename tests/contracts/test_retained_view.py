@@ -1,4 +1,4 @@
-"""The view against a model: whatever the order of records, the highest place counts, and what has expired is gone."""
+"""The view against a model: the highest offset wins in any record order, and expired messages are removed."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_deletions_that_are_remembered_are_bounded() -> None:
 
 
 def test_another_partition_is_another_numbering() -> None:
-    """`tbmq.msg.all` has got more partitions: what comes later in the log counts."""
+    """After `tbmq.msg.all` gains partitions, the later record in the log wins."""
     view = RetainedView()
     view.take(retained("t", 100), 0)
     moved = RetainedRecord(PublishRecord("t", b"new"), 7, 3)

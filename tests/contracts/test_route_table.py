@@ -48,7 +48,7 @@ def test_which_messages_take_a_route() -> None:
 @pytest.mark.parametrize("published", range(3))
 @pytest.mark.parametrize("kind", PERSISTED)
 def test_a_persistent_client_is_reached_one_way(subscribed: int, published: int, kind: str) -> None:
-    """By its gateway or by the log, never by both or none: the log exactly where the effective QoS is 1 or 2."""
+    """Exactly one route delivers: the log if the effective QoS is 1 or 2, otherwise the gateway."""
     record = SubscriptionRecord("c", "a", "n", subscribed, kind=kind, target="t")
     ways = [kind for kind, _ in routes_of(record) if takes(kind, published)]
     assert len(ways) == 1

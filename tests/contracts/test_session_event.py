@@ -1,4 +1,4 @@
-"""Session events and answers: golden bytes, round trips, and what is none."""
+"""Session events and answers: golden bytes, round trips and malformed records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Session records: keys, golden bytes, round trips, and what is none."""
+"""Session records: keys, golden bytes, round trips and malformed records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whom each strategy chooses, and how groups get theirs."""
+"""Share strategies: member selection and configuration."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_somebody_who_is_there_is_chosen(name: StrategyName, names: list[str], o
 @pytest.mark.parametrize("name", [name for name in StrategyName if name is not StrategyName.STICKY])
 @pytest.mark.parametrize("count", [2, 3, 5])
 def test_nobody_gets_far_more_than_others(name: StrategyName, count: int) -> None:
-    """Of many publishers and topics; what is left to chance is more than five standard deviations from the bounds."""
+    """Over many publishers and topics. The bounds allow more than five standard deviations."""
     got = Counter(chosen(made(name), members(*(f"member-{n}" for n in range(count)))))
     fair = len(ORIGINS) / count
     assert len(got) == count
@@ -75,7 +75,7 @@ def test_turns_pass_over_members_that_come_and_go() -> None:
 @pytest.mark.parametrize("name", [StrategyName.HASH_CLIENTID, StrategyName.HASH_TOPIC])
 @given(NAMES.filter(lambda names: len(names) > 1), st.randoms())
 def test_a_hash_moves_only_what_a_member_leaves(name: StrategyName, names: list[str], random: object) -> None:
-    """It is the same for all dispatchers, in whatever order they know the members, and when the member is back."""
+    """The choice is independent of the member order, and is restored when the member returns."""
     origins, candidates = ORIGINS[:60], members(*names)
     before = chosen(made(name), candidates, origins)
     random.shuffle(candidates)  # type: ignore[attr-defined]
@@ -94,7 +94,7 @@ def test_a_hash_is_of_its_key_alone() -> None:
     assert len(set(chosen(by_topic, candidates, same_topic))) == 1
     assert len(set(chosen(by_client, candidates, same_topic))) > 1
     assert len(set(chosen(by_topic, candidates, same_client))) > 1
-    # For ever: another answer in another version would move everything while gateways are being replaced.
+    # Pinned: a different hash would move every key during a rolling upgrade.
     assert chosen(by_topic, candidates, same_client[:8]) == list("cdaggefh")
 
 
@@ -139,8 +139,8 @@ def test_each_group_has_its_own() -> None:
         ("=random", "write group=strategy;group=strategy"),
         ("a/b=random", "write group=strategy;group=strategy"),
         ("a=random;+=random", "write group=strategy;group=strategy"),
-        ("a=round-robin", "'round-robin' is no strategy of share groups: write one of round_robin, random, "),
-        ("a=", "'' is no strategy"),
+        ("a=round-robin", "unknown share strategy 'round-robin': use one of round_robin, random, "),
+        ("a=", "unknown share strategy ''"),
         ("a=random;b=random;a=sticky", "'a' has two strategies"),
     ],
 )
@@ -155,5 +155,5 @@ def test_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SLUICEMQ_SHARE_STRATEGIES", "a=sticky")
     config = GatewayConfig(node="gw1", kafka="nowhere")
     assert config.strategies == Strategies(StrategyName.LOCAL, {"a": StrategyName.STICKY})
-    with pytest.raises(ValidationError, match="'locally' is no strategy"):
+    with pytest.raises(ValidationError, match="unknown share strategy 'locally'"):
         GatewayConfig(node="gw1", kafka="nowhere", share_strategy="locally")

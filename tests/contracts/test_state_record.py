@@ -1,4 +1,4 @@
-"""What parts say of themselves: golden bytes, what is not of the form, and when silence is one."""
+"""State records: golden bytes, malformed records and the unresponsiveness timeout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The index of topics finds what the grammar's oracle says, whatever was put and removed before."""
+"""The topic index agrees with `matches` after any sequence of insertions and removals."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from contracts.topics import matches
 
 LEVELS = st.sampled_from(["a", "b", "", "$x", "é"])
 TOPICS = st.lists(LEVELS, min_size=1, max_size=4).map("/".join).filter(bool)
-# More levels than have sets.
+# Deeper than the indexed levels.
 DEEP_TOPICS = st.lists(st.sampled_from("ab"), min_size=30, max_size=36).map("/".join)
 WILD = st.lists(st.one_of(LEVELS, st.just("+")), min_size=1, max_size=4)
 DEEP_WILD = st.lists(st.sampled_from("ab++++"), min_size=30, max_size=36)
@@ -72,7 +72,7 @@ def test_changed_while_it_is_read(
     rest = [value for value in reading if value is not None]
     assert set(rest) <= held
     for topic in [*read, *rest]:
-        assert topic is None or matches(filter, topic)  # numbers of removed topics are others' by now
+        assert topic is None or matches(filter, topic)  # the numbers of removed topics have been reused
     assert {topic for topic in stays if matches(filter, topic)} <= {*read, *rest}
 
 
@@ -103,7 +103,7 @@ def test_many_topics_come_with_pauses() -> None:
 
 
 def test_topics_that_do_not_match_are_not_looked_at() -> None:
-    """Every name of these filters stands at its depth in half of all topics, and none has them all."""
+    """Each level of these filters matches half of the topics, but no topic matches all levels."""
     index: TopicIndex[int] = TopicIndex()
     for number in range(10_000):
         index.put(f"a/{number}/b/{number}/c", number)

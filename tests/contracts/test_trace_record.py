@@ -1,4 +1,4 @@
-"""Traces: golden bytes, what is not of the form, and what a trace wants."""
+"""Trace records: golden bytes, malformed records and message selection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Wills in records' headers: golden bytes, what is published of them, and what is none."""
+"""Wills in record headers: golden bytes, the published headers and malformed records."""
 
 from __future__ import annotations
 

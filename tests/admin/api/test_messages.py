@@ -122,7 +122,7 @@ WRONG: list[tuple[dict[str, Any], str]] = [
     ({"topic": "$SYS/a"}, "nobody may publish"),
     ({"topic": "$exclusive/a"}, "nobody may publish"),
     ({"topic": "$delayed/x/a"}, "seconds"),
-    ({"topic": "$delayed/1/$SYS/a"}, "published there"),
+    ({"topic": "$delayed/1/$SYS/a"}, "cannot target a reserved topic"),
     ({"topic": "a", "qos": 3}, "qos"),
     ({"topic": "a", "payload_base64": "é"}, "Base64"),
     ({"topic": "a", "payload": "x", "payload_base64": "eA=="}, "either"),
