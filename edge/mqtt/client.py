@@ -1,4 +1,4 @@
-"""The client's half of a connection, for tests, the demo and load generators: the mirror of ``server``."""
+"""The client side of a connection, for tests, the demo and load generators."""
 
 from collections.abc import Sequence
 from typing import ClassVar
@@ -43,13 +43,13 @@ _PING = b"\xc0\x00"
 
 
 class ClientConnection(Connection):
-    """A connection to a server. CONNECT is the first thing to send: it is there from the start.
+    """A connection to a server. The CONNECT is ready in ``data_to_send`` on construction.
 
     Args:
-        connect: The CONNECT; its properties say what the server may do.
-        limits: What the client allows itself.
-        session: The flows of an earlier connection, to go on with if the server still has the session.
-        now: When the connection starts, for the keep alive.
+        connect: The CONNECT, whose properties set the limits for the server.
+        limits: The client's own limits.
+        session: The in-flight state of an earlier connection, resumed if the server still has the session.
+        now: The start time, for the keep alive.
     """
 
     __slots__ = ("_connect", "_keep_alive", "_maximum_qos", "_may_retain", "_pinged_at", "_sent_at", "limits")
@@ -85,14 +85,14 @@ class ClientConnection(Connection):
     # Time -------------------------------------------------------------------------------------------------------------
 
     def deadline(self) -> float | None:
-        """When to call ``handle_timeout``: the next ping, or the end of the wait for its answer."""
+        """When to call ``handle_timeout``: the next PINGREQ, or the PINGRESP timeout."""
         if self._state is not State.CONNECTED or not self._keep_alive:
             return None
         start = self._sent_at if self._pinged_at is None else self._pinged_at
         return start + self._keep_alive
 
     def handle_timeout(self, now: float) -> None:
-        """The deadline may have passed: ping, or give up when the last ping had no answer."""
+        """If the deadline has passed, send PINGREQ, or close if the previous one is unanswered."""
         self._now = now
         deadline = self.deadline()
         if deadline is None or now < deadline:
@@ -103,7 +103,7 @@ class ClientConnection(Connection):
             self._end(ReasonCode.KEEP_ALIVE_TIMEOUT, will_wanted=False)
 
     def data_to_send(self) -> list[bytes]:
-        """What to write, in order, since the last call."""
+        """Drain the pending output, in order."""
         output = super().data_to_send()
         if output:
             self._sent_at = self._now
@@ -122,7 +122,7 @@ class ClientConnection(Connection):
         if given.maximum_qos is not None:
             self._maximum_qos = given.maximum_qos
         self._may_retain = given.retain_available != 0
-        if not packet.session_present:  # [MQTT-3.2.2-5]: what the server has forgotten cannot go on
+        if not packet.session_present:  # discard the local session state [MQTT-3.2.2-5]
             self._use_session(Session(self.limits.maximum_queued, self.limits.maximum_queued_bytes))
         elif self._connect.clean_start:
             raise violation("a session is present after a clean start")  # [MQTT-3.2.2-2]
@@ -154,7 +154,7 @@ class ClientConnection(Connection):
 
     def _on_auth(self, packet: Auth) -> None:
         if self._connect.properties.authentication_method is None:
-            raise violation("AUTH comes though no authentication method was named")  # [MQTT-4.12.0-6]
+            raise violation("received AUTH, but CONNECT had no authentication method")  # [MQTT-4.12.0-6]
         self._events.append(AuthReceived(packet))
 
     def _on_disconnect(self, packet: Disconnect) -> None:
@@ -175,35 +175,34 @@ class ClientConnection(Connection):
     ) -> DeliveryOutcome:
         """Publish a message; at QoS 1 and 2 ``DeliveryCompleted`` follows.
 
-        Use ``deliver`` with an ``OutgoingMessage`` of your own to tell by the event which one is finished, or to send
-        one message many times.
+        Use ``deliver`` with an ``OutgoingMessage`` to correlate that event, or to send one message many times.
 
         Raises:
-            LocalProtocolError: The server has said that it takes no such message.
+            LocalProtocolError: The server does not support this QoS, or RETAIN.
         """
         if qos > self._maximum_qos:
             raise LocalProtocolError(f"the server allows QoS {self._maximum_qos} at most")  # [MQTT-3.2.2-11]
         if retain and not self._may_retain:
-            raise LocalProtocolError("the server retains no messages")  # [MQTT-3.2.2-14]
+            raise LocalProtocolError("the server does not support retained messages")  # [MQTT-3.2.2-14]
         return self.deliver(OutgoingMessage(topic, payload, properties), qos, retain)
 
     def subscribe(self, subscriptions: Sequence[Subscription], properties: Properties = NO_PROPERTIES) -> int:
         """Subscribe; returns the packet identifier that ``SubAckReceived`` will carry."""
-        self._need_open()
+        self._require_open()
         packet_id = self._session.outbound.reserve()
         self._send(Subscribe(packet_id, tuple(subscriptions), properties))
         return packet_id
 
     def unsubscribe(self, filters: Sequence[str], properties: Properties = NO_PROPERTIES) -> int:
         """Unsubscribe; returns the packet identifier that ``UnsubAckReceived`` will carry."""
-        self._need_open()
+        self._require_open()
         packet_id = self._session.outbound.reserve()
         self._send(Unsubscribe(packet_id, tuple(filters), properties))
         return packet_id
 
     def ping(self, now: float) -> None:
         """Send PINGREQ."""
-        self._need_open()
+        self._require_open()
         self._now = now
         self._pinged_at = now
         self._output.append(_PING)
@@ -217,20 +216,20 @@ class ClientConnection(Connection):
         method = self._connect.properties.authentication_method
         if method is None or properties.authentication_method != method:
             raise LocalProtocolError("AUTH needs CONNECT's method")  # [MQTT-4.12.0-7], [MQTT-4.12.1-1]
-        is_again = reason == ReasonCode.RE_AUTHENTICATE and self._state is State.CONNECTED
-        if reason != ReasonCode.CONTINUE_AUTHENTICATION and not is_again:
+        is_reauthentication = reason == ReasonCode.RE_AUTHENTICATE and self._state is State.CONNECTED
+        if reason != ReasonCode.CONTINUE_AUTHENTICATION and not is_reauthentication:
             raise LocalProtocolError("a client must not send AUTH with this reason now")  # [MQTT-4.12.0-3]
         self._send(Auth(reason, properties))
 
     def disconnect(
         self, reason: int = ReasonCode.NORMAL_DISCONNECTION, properties: Properties = NO_PROPERTIES
     ) -> None:
-        """Say DISCONNECT and end the connection."""
+        """Send DISCONNECT and close the connection."""
         if self._state is State.CONNECTED:
             self._send(Disconnect(reason, properties))
         self._end(reason, will_wanted=False)
 
-    def _need_open(self) -> None:
+    def _require_open(self) -> None:
         if self._state is not State.CONNECTED:
             raise LocalProtocolError("the connection is not open")
 

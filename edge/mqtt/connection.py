@@ -1,7 +1,7 @@
-"""The flows of messages in both directions, which are the same for a server and a client.
+"""The publish flows in both directions, shared by the server and the client.
 
-Messages to the peer go through a window of those under way and a bounded queue behind it; messages from the peer at
-QoS 1 and 2 wait for the application's confirmation. ``wire`` says how to drive a connection.
+Outbound messages pass through an in-flight window with a bounded queue. Inbound QoS 1 and 2 messages are acknowledged
+once the application confirms them. ``wire`` explains how to drive a connection.
 """
 
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError, violation
@@ -24,11 +24,11 @@ from edge.mqtt.topic_aliases import SentAliases
 from edge.mqtt.wire import Wire, explained
 
 _SHARED_TAIL_BYTES = 4096
-"""From here on a payload is sent as its own chunk, shared by all receivers, and not copied behind a packet id."""
+"""Payloads of at least this size are written as a separate chunk that all receivers share, instead of being copied."""
 _PUBACK_HEAD = b"\x40\x02"
 _PUBREC_HEAD = b"\x50\x02"
 
-# Members of an enumeration looked up once: each lookup costs as much as an addition, and these run for each message.
+# Cached to avoid enum lookups for each message.
 _CONNECTED = State.CONNECTED
 _SENT = DeliveryOutcome.SENT
 _QOS_1_RECEIVED = Inbound.QOS_1_RECEIVED
@@ -37,17 +37,17 @@ _QOS_2_CONFIRMED = Inbound.QOS_2_CONFIRMED
 
 
 class Connection(Wire):
-    """The common half; ``ServerConnection`` and ``ClientConnection`` are the whole.
+    """The base of ``ServerConnection`` and ``ClientConnection``.
 
     Args:
-        session: The flows, new or taken over.
+        session: The in-flight state, new or resumed.
         maximum_packet_size: The largest packet in bytes that we accept.
         version: The version, as far as it is known.
         state: The state to start in.
     """
 
     __slots__ = (
-        "_alias_maximum", "_aliases", "_inbound", "_is_kept", "_outbound", "_receive_maximum", "_sent_aliases",
+        "_alias_maximum", "_aliases", "_inbound", "_is_persistent", "_outbound", "_receive_maximum", "_sent_aliases",
         "_session",
     )  # fmt: skip
 
@@ -59,7 +59,7 @@ class Connection(Wire):
         self._alias_maximum = 0
         self._aliases: dict[int, str] | None = None
         self._sent_aliases: SentAliases | None = None
-        self._is_kept = False
+        self._is_persistent = False
         self._use_session(session)
 
     def _use_session(self, session: Session) -> None:
@@ -69,7 +69,7 @@ class Connection(Wire):
 
     @property
     def session(self) -> Session:
-        """The flows, for the next connection of the same session."""
+        """The in-flight state, for the session's next connection."""
         return self._session
 
     @property
@@ -79,30 +79,30 @@ class Connection(Wire):
 
     @property
     def queued(self) -> int:
-        """How many messages wait behind the window."""
+        """The number of messages queued for the in-flight window."""
         return self._outbound.queued
 
     @property
     def has_room(self) -> bool:
-        """Whether a message at QoS 1 or 2 would be sent at once, and none waits behind the window."""
+        """Whether a QoS 1 or 2 message would be sent immediately."""
         outbound = self._outbound
         return self._state is _CONNECTED and not outbound.queued and outbound.has_room
 
     def pace(self, gate: Gate) -> None:
-        """Have a gate decide, beside the window, when deliveries at QoS 1 and 2 begin on this connection.
+        """Throttle QoS 1 and 2 deliveries with a gate, in addition to the window.
 
-        Call it when the connection is open, and ``continue_deliveries`` whenever the gate was closed and opens.
+        Call it once the connection is open, and call ``continue_deliveries`` whenever the gate reopens.
         """
         self._outbound.pace(gate)
 
     def continue_deliveries(self) -> None:
-        """The gate may have opened: send what waits. Then drain as after ``receive_data``."""
+        """Send queued messages if the gate is open. Then drain as after ``receive_data``."""
         if self._state is _CONNECTED:
             self._fill_window()
 
     @property
     def unfinished(self) -> int:
-        """How many messages from the peer are not finished; for back-pressure."""
+        """The number of incomplete inbound flows, for back-pressure."""
         return len(self._inbound)
 
     # Messages from us -------------------------------------------------------------------------------------------------
@@ -115,18 +115,18 @@ class Connection(Wire):
         subscription_ids: tuple[int, ...] = (),
         now: float | None = None,
     ) -> DeliveryOutcome:
-        """Send a message, or let it wait behind the in-flight window.
+        """Send a message, or queue it if the in-flight window is full.
 
         Args:
             outgoing: The message; the same object for all its receivers.
             qos: The QoS of this delivery.
             retain: The RETAIN flag of this delivery.
             subscription_ids: The receiver's subscription identifiers (MQTT 5.0; ignored in 3.x).
-            now: The time, for messages that expire; the time of the last call that told one by default.
+            now: The current time, for message expiry. Defaults to the last time passed in.
 
         Returns:
-            What became of it. QoS 1 and 2 that were sent or queued end with ``DeliveryCompleted`` or
-            ``DeliveryDropped``, or go on with the session's next connection.
+            The outcome. A sent or queued QoS 1 or 2 message ends with ``DeliveryCompleted`` or
+            ``DeliveryDropped``, or continues on the session's next connection.
         """
         if self._state is not _CONNECTED:
             return DeliveryOutcome.DROPPED_CLOSED
@@ -176,10 +176,10 @@ class Connection(Wire):
         dup: bool = False,
         now: float | None = None,
     ) -> DeliveryOutcome:
-        """Send a message that the application keeps until it is acknowledged, under a packet identifier of its choice.
+        """Send a message that the application persists, with a packet identifier that it chooses.
 
-        Nothing of it is queued here: ask ``can_deliver_as`` first. At QoS 2 a PUBREC makes ``DeliveryReceived``, and
-        PUBREL waits for ``release_delivery``; so the application can go on with it on another connection.
+        It is never queued, so check ``can_deliver_as`` first. At QoS 2, PUBREC emits ``DeliveryReceived``, and
+        PUBREL waits for ``release_delivery``, so that the application can resume the flow on another connection.
 
         Args:
             packet_id: From 1 to 65,535.
@@ -187,11 +187,11 @@ class Connection(Wire):
             qos: 1 or 2.
             retain: The RETAIN flag.
             subscription_ids: The receiver's subscription identifiers.
-            dup: Whether it may have been sent before: sent then, expired or not [MQTT-4.4.0-1].
-            now: The time; that of the last call that told one by default.
+            dup: Whether it may have been sent before. If so, it is sent even if expired [MQTT-4.4.0-1].
+            now: The current time. Defaults to the last time passed in.
 
         Raises:
-            LocalProtocolError: ``can_deliver_as`` was not asked.
+            LocalProtocolError: ``can_deliver_as`` is false.
         """
         if not self.can_deliver_as(packet_id):
             raise LocalProtocolError(f"packet identifier {packet_id} cannot be used now")
@@ -208,10 +208,10 @@ class Connection(Wire):
         return _SENT
 
     def resume_release(self, packet_id: int, outgoing: OutgoingMessage) -> None:
-        """Go on with a QoS 2 delivery of an earlier connection that the peer has received: send PUBREL.
+        """Resend PUBREL for a QoS 2 delivery that got its PUBREC on an earlier connection.
 
         Raises:
-            LocalProtocolError: ``can_deliver_as`` was not asked.
+            LocalProtocolError: ``can_deliver_as`` is false.
         """
         if not self.can_deliver_as(packet_id):
             raise LocalProtocolError(f"packet identifier {packet_id} cannot be used now")
@@ -220,14 +220,14 @@ class Connection(Wire):
         self._send(PubRel(packet_id))
 
     def release_delivery(self, packet_id: int) -> None:
-        """The PUBREC of a kept delivery is noted: send PUBREL. Does nothing on a connection that is over."""
+        """Send PUBREL once the application has recorded the PUBREC. Does nothing on a closed connection."""
         delivery = self._outbound.get(packet_id)
         if self._state is _CONNECTED and delivery is not None and not delivery.is_released:
             delivery.is_released = True
             self._send(PubRel(packet_id))
 
     def _write_delivery(self, delivery: Delivery, head: bytes, tail: bytes, *, dup: bool = False) -> None:
-        """Write a delivery that has its packet identifier, encoded without an alias; with one where it may have one."""
+        """Write an encoded delivery with its packet identifier, re-encoding it if a topic alias applies."""
         if self._sent_aliases is not None:
             message, flags = delivery.message, self._frame_flags | delivery.qos << 1 | delivery.retain
             aliased = self._sent_aliases.parts(
@@ -255,13 +255,13 @@ class Connection(Wire):
         remaining: int | None,
         frame: bytes,
     ) -> bytes:
-        """The packet at QoS 0 with an alias where it may have one, else as it is."""
-        assert self._sent_aliases is not None  # noqa: S101 - else nobody calls
+        """The QoS 0 packet with a topic alias if one applies, otherwise ``frame``."""
+        assert self._sent_aliases is not None  # noqa: S101 - the caller checks
         parts = self._sent_aliases.parts(outgoing, flags, subscription_ids, remaining, self._peer_maximum)
         return frame if parts is None else b"".join(parts)
 
     def _fill_window(self) -> None:
-        """Send what a free place in the window allows: first again what an earlier connection left, then the queue."""
+        """Fill the in-flight window: retransmissions first, then queued messages."""
         outbound = self._outbound
         while (delivery := outbound.next_resend()) is not None:
             self._send_again(delivery)
@@ -269,7 +269,7 @@ class Connection(Wire):
             self._send_queued(delivery)
 
     def _send_again(self, delivery: Delivery) -> None:
-        """Same packet identifier, DUP set, and expired or not [MQTT-4.4.0-1], [MQTT-3.3.1-1]."""
+        """Resend with the same packet identifier and DUP, even if expired [MQTT-4.4.0-1], [MQTT-3.3.1-1]."""
         if delivery.is_released:
             self._send(PubRel(delivery.packet_id))
             return
@@ -302,21 +302,21 @@ class Connection(Wire):
     def _on_puback(self, packet: PubAck) -> None:
         delivery = self._outbound.get(packet.packet_id)
         if delivery is None:
-            return  # Left over from a session that was wiped; nothing hangs on it.
+            return  # A harmless leftover from a discarded session.
         if delivery.qos != 1:
-            raise violation(f"PUBACK {packet.packet_id} answers a message of QoS 2")  # [MQTT-4.3.3-3]
+            raise violation(f"PUBACK {packet.packet_id} acknowledges a QoS 2 message")  # [MQTT-4.3.3-3]
         self._complete(delivery, packet.reason_code)
 
     def _on_pubrec(self, packet: PubRec) -> None:
         packet_id = packet.packet_id
         delivery = self._outbound.get(packet_id)
         if delivery is None:
-            # MQTT 3.x cannot say "not found"; PUBREL lets the peer forget it.
+            # MQTT 3.x has no "not found" code; a plain PUBREL frees the peer's state.
             if packet.reason_code < FAILURE:
                 self._send(PubRel(packet_id, self._not_found()))
             return
         if delivery.qos != 2:
-            raise violation(f"PUBREC {packet_id} answers a message of QoS 1")
+            raise violation(f"PUBREC {packet_id} acknowledges a QoS 1 message")
         if packet.reason_code >= FAILURE:
             self._complete(delivery, packet.reason_code)  # [MQTT-4.3.3-4]: no PUBREL
             return
@@ -333,7 +333,7 @@ class Connection(Wire):
         if delivery is None:
             return
         if not delivery.is_released:
-            raise violation(f"PUBCOMP {packet.packet_id} comes before its PUBREL")
+            raise violation(f"PUBCOMP {packet.packet_id} arrived before its PUBREL")
         self._complete(delivery, packet.reason_code)
 
     def _complete(self, delivery: Delivery, reason_code: int) -> None:
@@ -356,7 +356,7 @@ class Connection(Wire):
         self._events.append(PublishReceived(packet))
 
     def _take_publish_properties(self, packet: Publish, properties: Properties) -> None:
-        """Put the topic in for its alias, which lives as long as this connection [MQTT-3.3.2-7]."""
+        """Resolve or register a topic alias. Aliases last for one connection [MQTT-3.3.2-7]."""
         alias = properties.topic_alias
         if alias is None:
             return
@@ -372,11 +372,11 @@ class Connection(Wire):
             return
         topic = self._aliases.get(alias)
         if topic is None:
-            raise violation(f"topic alias {alias} stands for no topic yet")
+            raise violation(f"topic alias {alias} is not defined")
         packet.topic = topic
 
     def _begin_inbound(self, packet: Publish) -> bool:
-        """Begin a QoS 1 or 2 flow; False when it is a repetition of one that is under way."""
+        """Begin a QoS 1 or 2 flow; False for a retransmission of one in progress."""
         inbound = self._inbound
         known = inbound.get(packet.packet_id)
         if known is None:
@@ -384,7 +384,7 @@ class Connection(Wire):
             if maximum and inbound.outstanding >= maximum:  # [MQTT-3.3.4-7]
                 raise RemoteProtocolError(
                     ReasonCode.RECEIVE_MAXIMUM_EXCEEDED,
-                    f"more than {maximum} messages wait for their acknowledgement",
+                    f"more than {maximum} publishes are unacknowledged",
                 )
             inbound.put(packet.packet_id, _QOS_1_RECEIVED if packet.qos == 1 else _QOS_2_RECEIVED)
             return True
@@ -404,32 +404,32 @@ class Connection(Wire):
         reason: int = ReasonCode.SUCCESS,
         reason_string: str | None = None,
     ) -> None:
-        """The message is safe (or refused): send PUBACK or PUBREC. Then drain ``data_to_send``.
+        """Send PUBACK or PUBREC for a durable or rejected message. Then drain ``data_to_send``.
 
-        On a connection that is not open it only notes a QoS 2 message as received, for the session's next one. What
-        came on an earlier connection at QoS 1 is acknowledged when the peer sends it again. A failing reason in MQTT
-        3.x, which has none, closes the connection.
+        On a closed connection this only marks a QoS 2 message as received, for the session's next connection. A QoS 1
+        message from an earlier connection is acknowledged when the peer resends it. MQTT 3.x has no negative
+        acknowledgement, so a failure closes the connection.
 
         Raises:
-            LocalProtocolError: No message with this packet identifier waits for it.
+            LocalProtocolError: No message with this packet identifier awaits confirmation.
         """
         inbound = self._inbound
         known = inbound.get(packet_id)
         if known is not _QOS_1_RECEIVED and known is not _QOS_2_RECEIVED:
-            raise LocalProtocolError(f"packet identifier {packet_id} waits for no confirmation")
+            raise LocalProtocolError(f"packet identifier {packet_id} is not awaiting confirmation")
         if reason >= FAILURE and not self._frame_flags & V5_FLAG:
             inbound.finish(packet_id)
             self._end(reason, will_wanted=True)
             return
-        came_here = True
+        on_this_connection = True
         if known is _QOS_1_RECEIVED or reason >= FAILURE:
             # [MQTT-4.3.3-9]: a refused QoS 2 message frees its identifier
-            came_here = inbound.finish(packet_id)
+            on_this_connection = inbound.finish(packet_id)
         else:
             inbound.put(packet_id, _QOS_2_CONFIRMED)
-        # A PUBACK for what came on an earlier connection would cross with the peer's repetition of it, which we would
-        # take for a new message, and the peer no longer count. It is acknowledged when it comes again [MQTT-4.4.0-1].
-        if self._state is not _CONNECTED or (known is _QOS_1_RECEIVED and not came_here):
+        # A PUBACK for an earlier connection's message could cross its retransmission, which we would count as new
+        # while the peer no longer counts it. Acknowledge the retransmission instead [MQTT-4.4.0-1].
+        if self._state is not _CONNECTED or (known is _QOS_1_RECEIVED and not on_this_connection):
             return
         if reason or reason_string is not None or self._peer_maximum < 4:
             answer = PubAck if known is _QOS_1_RECEIVED else PubRec
@@ -442,8 +442,8 @@ class Connection(Wire):
         packet_id = packet.packet_id
         known = self._inbound.get(packet_id)
         if known is _QOS_2_RECEIVED:
-            raise violation(f"PUBREL {packet_id} comes before its PUBREC")
-        if known is _QOS_2_CONFIRMED and self._is_kept:
+            raise violation(f"PUBREL {packet_id} arrived before its PUBREC")
+        if known is _QOS_2_CONFIRMED and self._is_persistent:
             self._inbound.put(packet_id, Inbound.QOS_2_RELEASED)
             self._events.append(ReleaseReceived(packet_id))
         elif known is _QOS_2_CONFIRMED:
@@ -453,13 +453,13 @@ class Connection(Wire):
             self._send(PubComp(packet_id, self._not_found()))
 
     def confirm_release(self, packet_id: int) -> None:
-        """A ``ReleaseReceived`` is noted: the packet identifier is free, send PUBCOMP.
+        """Free the packet identifier and send PUBCOMP, once the application has recorded ``ReleaseReceived``.
 
         Raises:
             LocalProtocolError: No PUBREL with this packet identifier waits for it.
         """
         if self._inbound.get(packet_id) is not Inbound.QOS_2_RELEASED:
-            raise LocalProtocolError(f"packet identifier {packet_id} waits for no release")
+            raise LocalProtocolError(f"packet identifier {packet_id} is not awaiting release")
         self._inbound.finish(packet_id)
         if self._state is _CONNECTED:
             self._send(PubComp(packet_id))

@@ -1,4 +1,4 @@
-"""What can go wrong in the MQTT core.
+"""Errors of the MQTT core.
 
 The tree::
 
@@ -16,7 +16,7 @@ from edge.mqtt.reason_codes import ReasonCode
 
 
 class ProtocolError(Exception):
-    """The rules of MQTT were broken, by one side or the other."""
+    """Either side violated the MQTT protocol."""
 
 
 class LocalProtocolError(ProtocolError):
@@ -36,7 +36,7 @@ class RemoteProtocolError(ProtocolError):
         self.reason_code = reason_code
         self.message = message
         self.version: ProtocolVersion | None = None
-        """The version to answer in, set only when reading a CONNECT fails (before it nothing is agreed)."""
+        """The version to respond in. Set only for an invalid CONNECT, before a version is negotiated."""
 
 
 class PacketTooLargeError(RemoteProtocolError):

@@ -1,7 +1,6 @@
-"""What the core tells the I/O side, in the order in which it happened.
+"""Events that the core reports to the I/O layer, in order.
 
-The classes are not frozen only because a frozen one takes twice as long to make and one is made for every message;
-treat them as if they were.
+Treat them as immutable. They are not frozen only because that doubles the construction cost for every message.
 """
 
 from dataclasses import dataclass
@@ -13,13 +12,13 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 
 
 class DeliveryOutcome(Enum):
-    """What became of a message that was to be delivered."""
+    """The result of a delivery attempt."""
 
     SENT = "sent"
     QUEUED = "queued"
-    """It waits behind the in-flight window."""
+    """It is queued for the in-flight window."""
     DROPPED_TOO_LARGE = "dropped: too large"
-    """The peer's Maximum Packet Size forbids it; this counts as done [MQTT-3.1.2-25]."""
+    """It exceeds the peer's Maximum Packet Size, and counts as delivered [MQTT-3.1.2-25]."""
     DROPPED_QUEUE_FULL = "dropped: queue full"
     DROPPED_EXPIRED = "dropped: expired"
     DROPPED_CLOSED = "dropped: closed"
@@ -28,7 +27,7 @@ class DeliveryOutcome(Enum):
 
 @dataclass(slots=True)
 class ConnectReceived:
-    """Server: a client wants in. Answer with ``accept`` or ``refuse``, or ``authenticate`` if it names a method."""
+    """Server: answer with ``accept`` or ``refuse``, or with ``authenticate`` if the CONNECT names a method."""
 
     packet: Connect
     """The CONNECT."""
@@ -36,7 +35,7 @@ class ConnectReceived:
 
 @dataclass(slots=True)
 class ConnAckReceived:
-    """Client: the server let us in (a refusal is a ``ConnectionEnded``)."""
+    """Client: the server accepted the connection. A rejection is a ``ConnectionEnded``."""
 
     packet: ConnAck
     """The CONNACK."""
@@ -44,10 +43,10 @@ class ConnAckReceived:
 
 @dataclass(slots=True)
 class PublishReceived:
-    """A message came. At QoS 1 and 2 call ``confirm_publish`` once it is safe."""
+    """A message arrived. At QoS 1 and 2, call ``confirm_publish`` once it is durable."""
 
     packet: Publish
-    """The PUBLISH, with its full topic even when an alias stood for it."""
+    """The PUBLISH, with any topic alias resolved."""
 
 
 @dataclass(slots=True)
@@ -73,7 +72,7 @@ class SubscribeReceived:
 
 @dataclass(slots=True)
 class SubAckReceived:
-    """Client: subscriptions are made or refused."""
+    """Client: the subscriptions were granted or rejected."""
 
     packet: SubAck
     """The SUBACK."""
@@ -89,7 +88,7 @@ class UnsubscribeReceived:
 
 @dataclass(slots=True)
 class UnsubAckReceived:
-    """Client: subscriptions are ended."""
+    """Client: the server answered an UNSUBSCRIBE."""
 
     packet: UnsubAck
     """The UNSUBACK."""
@@ -105,7 +104,7 @@ class AuthReceived:
 
 @dataclass(slots=True)
 class PingRespReceived:
-    """Client: the server is there."""
+    """Client: the server answered a PINGREQ."""
 
 
 @dataclass(slots=True)
@@ -115,24 +114,24 @@ class DeliveryCompleted:
     packet_id: int
     """Its packet identifier."""
     message: OutgoingMessage
-    """What was delivered."""
+    """The delivered message."""
     reason_code: int = 0
-    """From 0x80 the peer refused it."""
+    """0x80 or higher if the peer rejected it."""
 
 
 @dataclass(slots=True)
 class DeliveryReceived:
-    """PUBREC came for a delivery that the application keeps: note it, then ``release_delivery``."""
+    """PUBREC arrived for a delivery that the application persists. Record it, then call ``release_delivery``."""
 
     packet_id: int
     """Its packet identifier."""
     message: OutgoingMessage
-    """What was delivered."""
+    """The delivered message."""
 
 
 @dataclass(slots=True)
 class ReleaseReceived:
-    """PUBREL came in a session that the application keeps: note it, then ``confirm_release``."""
+    """PUBREL arrived in a session that the application persists. Record it, then call ``confirm_release``."""
 
     packet_id: int
     """The packet identifier that becomes free."""
@@ -143,14 +142,12 @@ class DeliveryDropped:
     """A message that was queued will not be sent."""
 
     message: OutgoingMessage
-    """Which."""
     outcome: DeliveryOutcome
-    """Why."""
 
 
 @dataclass(slots=True)
 class DisconnectReceived:
-    """The peer said DISCONNECT; ``ConnectionEnded`` follows."""
+    """The peer sent DISCONNECT; ``ConnectionEnded`` follows."""
 
     reason_code: int
     """Its reason."""
@@ -163,7 +160,7 @@ class ConnectionEnded:
     """The last event, exactly once."""
 
     reason_code: int | None
-    """Why; None when the transport just ended."""
+    """None if the transport closed without a reason."""
     will_wanted: bool
     """Whether a will, if the client left one, is to be published."""
 

@@ -1,7 +1,7 @@
-"""Cuts the stream of bytes into packets, as they come, without knowing what is in them.
+"""Splits a byte stream into packets without decoding them.
 
-It never allocates by what a header announces: memory grows only with what has arrived. A first byte that no packet has,
-a length of five bytes and a length above the limit are refused as soon as they are seen.
+Memory grows with the bytes received, never with an announced length. An invalid first byte, a five-byte length and a
+length above the limit are rejected immediately.
 """
 
 from edge.mqtt.errors import PacketTooLargeError, malformed
@@ -41,9 +41,9 @@ FIRST_BYTES: dict[ProtocolVersion, bytes] = {
 
 
 class Framer:
-    """An incremental cutter.
+    """An incremental packet splitter.
 
-    Call ``feed`` with what came, then ``next_frame`` until it says None.
+    Call ``feed`` with received bytes, then ``next_frame`` until it returns None.
 
     Args:
         maximum_packet_size: The largest packet in bytes, with its fixed header.
@@ -53,7 +53,7 @@ class Framer:
 
     def __init__(self, maximum_packet_size: int) -> None:
         self._maximum = maximum_packet_size
-        # Before CONNECT has told the version: any packet's first byte; the state table lets only CONNECT through.
+        # Until CONNECT sets the version, allow any packet type; the state table accepts only CONNECT.
         self._first_bytes = FIRST_BYTES[ProtocolVersion.V5]
         self._is_minimal = False
         self._buffer = b""
@@ -62,7 +62,7 @@ class Framer:
         self._missing = 0
 
     def use_version(self, version: ProtocolVersion) -> None:
-        """From now on go by the rules of ``version``."""
+        """Apply the rules of ``version`` from now on."""
         self._first_bytes = FIRST_BYTES[version]
         # MQTT 3.x does not forbid a padded length, and small devices that fill it in last do send one.
         self._is_minimal = version is ProtocolVersion.V5
@@ -73,12 +73,12 @@ class Framer:
 
     @property
     def buffered(self) -> int:
-        """How many bytes wait, in packets that are not complete or not asked for."""
+        """The bytes buffered in incomplete or unread packets."""
         partial = 0 if self._partial is None else len(self._partial)
         return partial + len(self._buffer) - self._at
 
     def feed(self, data: bytes) -> None:
-        """Take what came."""
+        """Buffer received bytes."""
         partial = self._partial
         if partial is None:
             if self._at == len(self._buffer):
@@ -93,7 +93,7 @@ class Framer:
         self._missing -= len(data)
 
     def next_frame(self) -> tuple[int, bytes] | None:
-        """The next complete packet as its first byte and its body, or None until more has come.
+        """The first byte and body of the next packet; None if it is incomplete.
 
         Raises:
             RemoteProtocolError: 0x81 for a bad fixed header, 0x95 for a packet above the limit.
@@ -112,7 +112,7 @@ class Framer:
             return None
         first = buffer[at]
         if not self._first_bytes[first]:
-            raise malformed(f"no packet starts with {first:#04x}")
+            raise malformed(f"invalid fixed header byte {first:#04x}")
         length = buffer[at + 1]
         start = at + 2
         if length >= 0x80:
@@ -130,17 +130,17 @@ class Framer:
         return first, buffer[start:end]
 
     def _wait_for(self, missing: int, at: int, available: int) -> None:
-        """Remember how much must come before it is worth looking again."""
+        """Keep an incomplete packet, and skip parsing until ``missing`` more bytes arrive."""
         if available:
             if not self._first_bytes[self._buffer[at]]:
-                raise malformed(f"no packet starts with {self._buffer[at]:#04x}")
+                raise malformed(f"invalid fixed header byte {self._buffer[at]:#04x}")
             self._partial = bytearray(self._buffer[at:])
             self._missing = missing
         self._buffer = b""
         self._at = 0
 
     def _long_length(self, at: int) -> tuple[int, int]:
-        """Where the body starts and how long it is, from a length of two to four bytes; (0, 0) when it is cut."""
+        """The body's start and size, from a Remaining Length of two to four bytes; (0, 0) if it is incomplete."""
         buffer = self._buffer
         length = buffer[at + 1] & 0x7F
         for index in (1, 2, 3):
@@ -151,6 +151,6 @@ class Framer:
             length |= (byte & 0x7F) << 7 * index
             if byte < 0x80:
                 if byte == 0 and self._is_minimal:
-                    raise malformed("the remaining length is longer than it need be")  # [MQTT-1.5.5-1]
+                    raise malformed("the remaining length is not minimally encoded")  # [MQTT-1.5.5-1]
                 return position + 1, length
         raise malformed("the remaining length is longer than four bytes")

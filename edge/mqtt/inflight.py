@@ -1,7 +1,7 @@
-"""The half of a session that outlives a connection: QoS 1 and 2 flows under way, in both directions.
+"""The session state that outlives a connection: in-flight QoS 1 and 2 flows in both directions.
 
-It knows packet identifiers and windows, and neither bytes nor a connection. Everything is allocated when it is first
-needed, because most sessions are idle.
+It tracks packet identifiers and windows, independently of any encoding or connection. Containers are allocated lazily,
+because most sessions are idle.
 """
 
 from collections import deque
@@ -16,7 +16,7 @@ from edge.mqtt.protocol import MAXIMUM_PACKET_ID
 
 
 class Inbound(IntEnum):
-    """Where a message that the peer sent stands."""
+    """The state of an inbound flow."""
 
     QOS_1_RECEIVED = 1
     """Waits for ``confirm_publish``."""
@@ -25,11 +25,11 @@ class Inbound(IntEnum):
     QOS_2_CONFIRMED = 3
     """PUBREC is sent; waits for PUBREL."""
     QOS_2_RELEASED = 4
-    """PUBREL came; waits for ``confirm_release``. Only in sessions that are kept elsewhere."""
+    """PUBREL arrived; waits for ``confirm_release``. Only in sessions that the application persists."""
 
 
 class InboundFlows:
-    """Messages from the peer that are not finished."""
+    """Incomplete flows of messages from the peer."""
 
     __slots__ = ("_flows", "_inherited")
 
@@ -46,7 +46,7 @@ class InboundFlows:
         return len(self) - (len(self._inherited) if self._inherited else 0)
 
     def get(self, packet_id: int) -> Inbound | None:
-        """Where a packet identifier stands, or None when it is free."""
+        """The state of a packet identifier; None if it is free."""
         return None if self._flows is None else self._flows.get(packet_id)
 
     def repeat(self, packet_id: int) -> None:
@@ -55,7 +55,7 @@ class InboundFlows:
             self._inherited.discard(packet_id)
 
     def put(self, packet_id: int, state: Inbound) -> None:
-        """Begin a flow, or take it a step on."""
+        """Begin or advance a flow."""
         if self._flows is None:
             self._flows = {}
         self._flows[packet_id] = state
@@ -64,7 +64,7 @@ class InboundFlows:
         """End a flow: its packet identifier is free.
 
         Returns:
-            Whether its message came on this connection, for the first time or again.
+            Whether its message was sent or resent on this connection.
         """
         if self._flows is not None:
             del self._flows[packet_id]
@@ -80,7 +80,7 @@ class InboundFlows:
         self._inherited = {*flows, *(self._inherited or ())}
 
     def resume(self) -> None:
-        """A new connection goes on with what is here."""
+        """Carry the flows over to a new connection."""
         self._inherited = set(self._flows) if self._flows else None
 
 
@@ -89,7 +89,6 @@ class Delivery:
     """A message for one receiver, at QoS 1 or 2."""
 
     message: OutgoingMessage
-    """What."""
     qos: int
     """1 or 2."""
     retain: bool = False
@@ -101,26 +100,26 @@ class Delivery:
     is_released: bool = False
     """PUBREL was sent: it must not be published again [MQTT-4.3.3-6]."""
     has_slot: bool = False
-    """It takes a place in this connection's window."""
+    """It occupies a slot in this connection's window."""
     is_logged: bool = False
-    """The application keeps it and chose its packet identifier: PUBREL waits for ``release_delivery``."""
+    """The application persists it and chose its packet identifier; PUBREL waits for ``release_delivery``."""
     is_received: bool = False
-    """PUBREC came for a logged one."""
+    """PUBREC arrived for a logged delivery."""
 
 
 class Gate(Protocol):
-    """Whatever else than the window decides when a delivery may begin."""
+    """A throttle on new deliveries, in addition to the window."""
 
     @property
     def is_open(self) -> bool:
-        """Whether one may; if not, ``continue_deliveries`` is called when it may."""
+        """Whether a delivery may begin. A closed gate must trigger ``continue_deliveries`` when it reopens."""
 
     def passed(self) -> None:
-        """One has begun."""
+        """Count a delivery that has begun."""
 
 
 class OutboundFlows:
-    """Messages to the peer: a window of those under way, and a queue behind it.
+    """Messages to the peer: the in-flight window and its queue.
 
     Args:
         maximum_queued: How many messages may wait.
@@ -156,39 +155,39 @@ class OutboundFlows:
 
     @property
     def in_flight(self) -> int:
-        """How many are under way, those of earlier connections included."""
+        """The number of in-flight deliveries, including those of earlier connections."""
         return 0 if self._deliveries is None else len(self._deliveries)
 
     @property
     def has_room(self) -> bool:
-        """Whether a delivery may begin: the window has a free place, and the gate is open."""
+        """Whether the window has a free slot and the gate is open."""
         return self._used < self._window and (self._gate is None or self._gate.is_open)
 
     def pace(self, gate: Gate) -> None:
-        """Have a gate decide, too, when deliveries begin; those that are sent again are not asked about."""
+        """Throttle new deliveries with a gate. Retransmissions bypass it."""
         self._gate = gate
 
     @property
     def queued(self) -> int:
-        """How many wait behind the window."""
+        """The number of queued deliveries."""
         return 0 if self._queue is None else len(self._queue)
 
     @property
     def queued_bytes(self) -> int:
-        """How many bytes of topics and payloads wait behind the window."""
+        """The bytes of queued topics and payloads."""
         return self._queued_bytes
 
     def unfinished(self) -> Iterator[Delivery]:
-        """All that is under way, then all that waits; what was never sent has the packet identifier 0."""
+        """In-flight deliveries, then queued ones, which have packet identifier 0."""
         yield from (self._deliveries or {}).values()
         yield from self._queue or ()
 
     def get(self, packet_id: int) -> Delivery | None:
-        """The delivery that a packet identifier stands for."""
+        """The in-flight delivery with this packet identifier."""
         return None if self._deliveries is None else self._deliveries.get(packet_id)
 
     def begin(self, delivery: Delivery) -> int:
-        """Give a delivery a packet identifier and a place in the window; 0 when it may not begin [MQTT-3.3.4-9]."""
+        """Assign a window slot and return the packet identifier; 0 if the delivery must wait [MQTT-3.3.4-9]."""
         if self._used >= self._window:
             return 0
         gate = self._gate
@@ -210,7 +209,7 @@ class OutboundFlows:
         return packet_id
 
     def can_begin_as(self, packet_id: int) -> bool:
-        """Whether a delivery may begin, and nobody uses this packet identifier."""
+        """Whether a delivery may begin and this packet identifier is free."""
         return (
             self.has_room
             and (self._deliveries is None or packet_id not in self._deliveries)
@@ -218,7 +217,7 @@ class OutboundFlows:
         )
 
     def begin_as(self, delivery: Delivery, packet_id: int) -> None:
-        """Begin a delivery under a packet identifier of the caller's, after ``can_begin_as`` said that it may."""
+        """Begin a delivery with the caller's packet identifier. Requires ``can_begin_as``."""
         if self._deliveries is None:
             self._deliveries = {}
         self._deliveries[packet_id] = delivery
@@ -229,7 +228,7 @@ class OutboundFlows:
             self._gate.passed()
 
     def _free_id(self, deliveries: dict[int, Delivery]) -> int:
-        """The next packet identifier that is not in use, after 65,535 from 1 again [MQTT-2.2.1-3]."""
+        """The next free packet identifier, wrapping from 65,535 to 1 [MQTT-2.2.1-3]."""
         packet_id = self._last_id
         reserved = self._reserved
         for _ in range(MAXIMUM_PACKET_ID):
@@ -239,7 +238,7 @@ class OutboundFlows:
         raise LocalProtocolError("all packet identifiers are in use: wait for acknowledgements")
 
     def enqueue(self, delivery: Delivery) -> bool:
-        """Let a delivery wait behind the window; False when there is no room."""
+        """Queue a delivery; False if the queue is full."""
         size = delivery.message.size
         queue = self._queue
         if queue is None:
@@ -251,7 +250,7 @@ class OutboundFlows:
         return True
 
     def complete(self, delivery: Delivery) -> None:
-        """End a delivery that is under way."""
+        """Remove an in-flight delivery."""
         if self._deliveries is not None:
             del self._deliveries[delivery.packet_id]
         if delivery.has_slot:
@@ -294,7 +293,7 @@ class OutboundFlows:
         return True
 
     def resume(self, window: int) -> None:
-        """A new connection with this window goes on: all that is under way is to be sent again [MQTT-4.4.0-1]."""
+        """Continue on a new connection, and schedule all in-flight deliveries for resending [MQTT-4.4.0-1]."""
         self._window = window
         self._used = 0
         self._reserved = None
@@ -305,7 +304,7 @@ class OutboundFlows:
 
 
 class Session:
-    """Both directions together.
+    """The in-flight state of both directions.
 
     Args:
         maximum_queued: How many messages may wait behind the outbound window.
@@ -319,6 +318,6 @@ class Session:
         self.outbound = OutboundFlows(maximum_queued, maximum_queued_bytes)
 
     def resume(self, window: int) -> None:
-        """A new connection, which may have ``window`` deliveries under way, goes on with this session."""
+        """Continue on a new connection that allows ``window`` in-flight deliveries."""
         self.inbound.resume()
         self.outbound.resume(window)

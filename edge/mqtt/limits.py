@@ -1,30 +1,30 @@
-"""What the two halves of a connection allow; plain numbers, each with its reason."""
+"""Protocol limits of servers and clients."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class ServerLimits:
-    """What a server allows; one object for all its connections."""
+    """A server's limits, shared by all its connections."""
 
     maximum_packet_size: int = 1_048_576
     """The largest packet in bytes that is read, with its fixed header."""
     receive_maximum: int = 1_000
-    """QoS 1 and 2 messages that an MQTT 5.0 client may have under way towards us."""
+    """Unacknowledged QoS 1 and 2 publishes allowed from an MQTT 5.0 client."""
     topic_alias_maximum: int = 10
     """The highest topic alias that is accepted; 0 switches them off."""
     sent_topic_aliases: int = 10
-    """Topics that we replace by aliases on a connection whose client allows so many; 0 for none."""
+    """Outbound topic aliases per connection, up to the client's maximum; 0 disables them."""
     check_payload_format: bool = False
-    """Whether a will that says it is UTF-8 text, and is not, is refused with its CONNECT."""
+    """Whether to reject a CONNECT whose will is marked as UTF-8 but is not."""
     response_information: str | None = None
-    """What response topics are to start with, told to clients that ask; the client id stands for `${clientid}`."""
+    """The response topic prefix for clients that request it. `${clientid}` is replaced by the client id."""
     maximum_in_flight: int = 1_000
-    """Deliveries under way towards the client, whatever larger number it allows."""
+    """In-flight deliveries per client, even if its Receive Maximum is higher."""
     maximum_queued: int = 1_000
-    """Messages that wait behind those."""
+    """Messages queued for the in-flight window."""
     maximum_queued_bytes: int = 1_048_576
-    """Bytes of topics and payloads that wait behind those."""
+    """Bytes of topics and payloads in that queue."""
     maximum_held_bytes: int = 393_216
     """Bytes that may wait for the CONNACK, or for earlier packets, before reading pauses. Also the largest packet
     before authentication: the five fields of a CONNECT and its properties, at 64 KiB each."""
@@ -38,13 +38,13 @@ class ServerLimits:
 
 @dataclass(frozen=True, slots=True)
 class ClientLimits:
-    """What a client allows itself; what it allows the server stands in its CONNECT."""
+    """A client's own limits. Those for the server are in its CONNECT."""
 
     maximum_in_flight: int = 65_535
-    """Deliveries under way towards the server, whatever larger number it allows."""
+    """In-flight publishes, even if the server's Receive Maximum is higher."""
     maximum_queued: int = 1_000_000
-    """Messages that wait behind those."""
+    """Messages queued for the in-flight window."""
     maximum_queued_bytes: int = 268_435_456
-    """Bytes of topics and payloads that wait behind those."""
+    """Bytes of topics and payloads in that queue."""
     confirms_at_once: bool = False
-    """Whether messages are acknowledged as they come, without ``confirm_publish``."""
+    """Whether messages are acknowledged on arrival, without ``confirm_publish``."""

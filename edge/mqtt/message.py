@@ -1,7 +1,7 @@
-"""A message on its way out, shared by all who get it, with its bytes encoded once for each way of sending it.
+"""An outbound message that all receivers share, encoded once per variant.
 
-Five hundred subscribers at QoS 0 then cost five hundred appends of one ``bytes`` object. What has a topic alias is one
-receiver's alone, and encoded for it each time.
+A QoS 0 fan-out to 500 subscribers is 500 appends of one ``bytes`` object. Only packets with a topic alias are encoded
+per receiver.
 """
 
 import math
@@ -22,16 +22,16 @@ V5_FLAG = 8
 
 
 class OutgoingMessage:
-    """What to send, without the receiver's part of it (QoS, RETAIN, subscription identifiers, packet identifier).
+    """A message without its per-receiver fields (QoS, RETAIN, subscription identifiers, packet identifier).
 
     Args:
         topic: The topic name.
         payload: The payload.
-        properties: The publisher's properties. A topic alias and subscription identifiers in it are ignored, as they
-            belong to the publisher's connection; a message expiry interval is, where ``expires_at`` is given.
-        expires_at: When the message expires, in seconds on the clock of ``now``; its receivers are told the seconds
-            that are left [MQTT-3.3.2-6].
-        tag: Anything of the caller's; it comes back with ``DeliveryCompleted``.
+        properties: The publisher's properties. Its topic alias and subscription identifiers are ignored, and so is the
+            message expiry interval if ``expires_at`` is given.
+        expires_at: The expiry time in seconds, on the clock of ``now``. Receivers get the remaining interval
+            [MQTT-3.3.2-6].
+        tag: An opaque value that is returned with ``DeliveryCompleted``.
     """
 
     __slots__ = ("_parts", "expires_at", "frames", "payload", "properties", "size", "tag", "topic")
@@ -68,7 +68,7 @@ class OutgoingMessage:
         Args:
             flags: As in ``FrameKey``.
             subscription_ids: Those of the receiver's matching subscriptions.
-            remaining: What ``remaining()`` said.
+            remaining: The result of ``remaining()``.
         """
         key = (flags, subscription_ids, remaining) if subscription_ids or remaining is not None else flags
         frame = self.frames.get(key)
@@ -79,7 +79,7 @@ class OutgoingMessage:
     def parts(
         self, flags: int, subscription_ids: tuple[int, ...] = (), remaining: int | None = None
     ) -> tuple[bytes, bytes]:
-        """The packet at QoS 1 or 2: what stands before and what stands after its packet identifier."""
+        """The QoS 1 or 2 packet, as the bytes before and after its packet identifier."""
         key = (flags, subscription_ids, remaining) if subscription_ids or remaining is not None else flags
         parts = self._parts.get(key)
         if parts is None:
@@ -95,7 +95,7 @@ class OutgoingMessage:
         *,
         with_topic: bool,
     ) -> tuple[bytes, bytes]:
-        """The same with a topic alias, and with or without the topic itself; nothing of it is kept for others."""
+        """Like ``parts``, with a topic alias and optionally the topic. The result is not cached."""
         return self._encode(flags, subscription_ids, remaining, alias, with_topic=with_topic)
 
     def _encode(

@@ -1,7 +1,7 @@
-"""The fifteen packets as plain data, one class each, for all three versions.
+"""The fifteen packet types as dataclasses, shared by all three versions.
 
-What a version does not have keeps its default: properties and reason codes in MQTT 3.x, for instance. The classes know
-nothing of bytes; ``reading`` and ``writing`` do.
+Fields that a version lacks, such as properties in MQTT 3.x, keep their defaults. ``reading`` and ``writing`` hold the
+wire encoding.
 """
 
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from edge.mqtt.reason_codes import ReasonCode
 
 @dataclass(slots=True)
 class Will:
-    """The message that the server publishes for a client that went away without a farewell."""
+    """The message that the server publishes when a connection closes without a normal DISCONNECT."""
 
     topic: str
     """Its topic."""
@@ -56,7 +56,7 @@ class ConnAck:
     """Server → client: answers CONNECT (section 3.2)."""
 
     session_present: bool = False
-    """Whether the server goes on with a session that it had."""
+    """Whether the server resumed an existing session."""
     reason_code: int = ReasonCode.SUCCESS
     """The reason code; also in MQTT 3.x, where it is written as the return code that it maps to."""
     properties: Properties = NO_PROPERTIES
@@ -65,10 +65,10 @@ class ConnAck:
 
 @dataclass(slots=True)
 class Publish:
-    """Either way: carries a message (section 3.3)."""
+    """Either direction: carries a message (section 3.3)."""
 
     topic: str
-    """The topic name; empty when only a topic alias stands for it (MQTT 5.0)."""
+    """The topic name; empty if a topic alias replaces it (MQTT 5.0)."""
     payload: bytes = b""
     """The payload, untouched."""
     qos: int = 0
@@ -76,7 +76,7 @@ class Publish:
     retain: bool = False
     """The RETAIN flag."""
     dup: bool = False
-    """The DUP flag: this may be sent for the second time."""
+    """The DUP flag: this may be a retransmission."""
     packet_id: int = 0
     """The packet identifier; 0 at QoS 0, which has none."""
     properties: Properties = NO_PROPERTIES
@@ -90,7 +90,7 @@ class PubAck:
     packet_id: int
     """That of the PUBLISH."""
     reason_code: int = ReasonCode.SUCCESS
-    """From 0x80 the message was refused (MQTT 5.0)."""
+    """0x80 or higher if the message was rejected (MQTT 5.0)."""
     properties: Properties = NO_PROPERTIES
     """The properties (MQTT 5.0)."""
 
@@ -128,7 +128,7 @@ class Subscription:
 
 @dataclass(slots=True)
 class Subscribe:
-    """Client → server: makes subscriptions (section 3.8)."""
+    """Client → server: adds subscriptions (section 3.8)."""
 
     packet_id: int
     """The packet identifier."""
@@ -152,7 +152,7 @@ class SubAck:
 
 @dataclass(slots=True)
 class Unsubscribe:
-    """Client → server: ends subscriptions (section 3.10)."""
+    """Client → server: removes subscriptions (section 3.10)."""
 
     packet_id: int
     """The packet identifier."""
@@ -176,27 +176,27 @@ class UnsubAck:
 
 @dataclass(slots=True)
 class PingReq:
-    """Client → server: I am here (section 3.12)."""
+    """Client → server: a keep-alive request (section 3.12)."""
 
 
 @dataclass(slots=True)
 class PingResp:
-    """Server → client: so am I (section 3.13)."""
+    """Server → client: answers PINGREQ (section 3.13)."""
 
 
 @dataclass(slots=True)
 class Disconnect:
-    """Either way: the last packet (section 3.14)."""
+    """Either direction: the last packet (section 3.14)."""
 
     reason_code: int = ReasonCode.NORMAL_DISCONNECTION
-    """Why (MQTT 5.0)."""
+    """The Disconnect Reason Code (MQTT 5.0)."""
     properties: Properties = NO_PROPERTIES
     """The properties (MQTT 5.0)."""
 
 
 @dataclass(slots=True)
 class Auth:
-    """Either way: a step of enhanced authentication (section 3.15, MQTT 5.0)."""
+    """Either direction: a step of enhanced authentication (section 3.15, MQTT 5.0)."""
 
     reason_code: int = ReasonCode.SUCCESS
     """Success, continue or re-authenticate."""

@@ -63,7 +63,7 @@ class Cursor:
             value |= (byte & 0x7F) << shift
             if byte < 0x80:
                 if byte == 0 and shift:
-                    raise malformed("a variable byte integer is longer than it need be")
+                    raise malformed("a variable byte integer is not minimally encoded")
                 return value
         raise malformed("a variable byte integer is longer than four bytes")
 
@@ -88,7 +88,7 @@ class Cursor:
 def decode_string(data: bytes) -> str:
     """Text from UTF-8, well formed, without U+0000 and without surrogates; a BOM is kept [MQTT-1.5.4-3]."""
     if 0 in data:
-        raise malformed("a string has the character U+0000")  # [MQTT-1.5.4-2]
+        raise malformed("a string contains U+0000")  # [MQTT-1.5.4-2]
     try:
         return data.decode("utf-8")
     except UnicodeDecodeError:
@@ -141,11 +141,11 @@ def encode_binary(value: bytes) -> bytes:
 def encode_string(value: str) -> bytes:
     """A UTF-8 Encoded String of at most 65,535 bytes."""
     if "\0" in value:
-        raise LocalProtocolError("a string must not have the character U+0000")
+        raise LocalProtocolError("a string must not contain U+0000")
     try:
         return encode_binary(value.encode("utf-8"))
     except UnicodeEncodeError:
-        raise LocalProtocolError("a string must not have surrogates") from None
+        raise LocalProtocolError("a string must not contain surrogates") from None
 
 
 def encode_string_pair(value: tuple[str, str]) -> bytes:

@@ -1,7 +1,7 @@
 """The properties of MQTT 5.0 (section 2.2.2) in one table, and the value that holds a packet's properties.
 
 A property that is absent is None (or the empty tuple where it may repeat). The table is the only place that knows
-identifiers, data types, where a property may stand, whether it may repeat, and which values it may have.
+identifiers, data types, which packets may carry a property, whether it may repeat, and which values it may have.
 """
 
 from collections.abc import Callable
@@ -23,14 +23,14 @@ from edge.mqtt.protocol import PacketType as P
 from edge.mqtt.reason_codes import ReasonCode
 
 WILL = 0
-"""The place of the Will Properties in CONNECT's payload; packet type 0 is reserved, so the number is free."""
+"""A pseudo packet type for the Will Properties in CONNECT; type 0 is reserved, so it cannot collide."""
 
 
 @dataclass(frozen=True)
 class Properties:
     """The properties of one packet.
 
-    Without slots on purpose: what is absent then lives in the class alone, and reading a packet sets only what came.
+    It has no slots, so that decoding sets only the properties present and the rest fall back to class defaults.
     """
 
     payload_format_indicator: int | None = None
@@ -40,9 +40,9 @@ class Properties:
     content_type: str | None = None
     """The publisher's name for the payload's format."""
     response_topic: str | None = None
-    """The topic of the answer to a request."""
+    """The topic for the response to a request."""
     correlation_data: bytes | None = None
-    """What lets the requester tell which request an answer is for."""
+    """Matches a response to its request."""
     subscription_identifiers: tuple[int, ...] = ()
     """One in SUBSCRIBE; in PUBLISH those of all subscriptions that matched."""
     session_expiry_interval: int | None = None
@@ -62,19 +62,19 @@ class Properties:
     request_response_information: int | None = None
     """1 asks for Response Information in CONNACK."""
     response_information: str | None = None
-    """What response topics are to start with."""
+    """The prefix for response topics."""
     server_reference: str | None = None
     """Another server to use."""
     reason_string: str | None = None
-    """A sentence for diagnosis, not to be parsed."""
+    """Human-readable diagnostics, not to be parsed."""
     receive_maximum: int | None = None
     """How many QoS 1 and 2 messages the sender of this property handles at a time."""
     topic_alias_maximum: int | None = None
     """The highest topic alias that the sender of this property accepts."""
     topic_alias: int | None = None
-    """The number that stands for the topic on this connection."""
+    """The number that replaces the topic on this connection."""
     maximum_qos: int | None = None
-    """0 or 1 when the server does not do QoS 2."""
+    """0 or 1 when the server does not support QoS 2."""
     retain_available: int | None = None
     """0 when the server does not keep retained messages."""
     user_properties: tuple[tuple[str, str], ...] = ()
@@ -82,11 +82,11 @@ class Properties:
     maximum_packet_size: int | None = None
     """The largest packet in bytes that the sender of this property accepts."""
     wildcard_subscription_available: int | None = None
-    """0 when the server does not do wildcards."""
+    """0 when the server does not support wildcards."""
     subscription_identifier_available: int | None = None
-    """0 when the server does not do subscription identifiers."""
+    """0 when the server does not support subscription identifiers."""
     shared_subscription_available: int | None = None
-    """0 when the server does not do shared subscriptions."""
+    """0 when the server does not support shared subscriptions."""
 
     def __repr__(self) -> str:
         return (
@@ -185,11 +185,11 @@ _ROWS = {row.identifier: row for row in PROPERTY_TABLE}
 
 
 def read_properties(cursor: Cursor, place: int) -> Properties:
-    """The properties at the cursor, which may stand in ``place`` (a packet type, or ``WILL``).
+    """Read the properties at the cursor; ``place`` is a packet type or ``WILL``.
 
     Raises:
-        RemoteProtocolError: 0x81 for an unknown or misplaced identifier or a broken value, 0x82 for one that repeats
-            though it may not, and the row's own fault for a value out of range.
+        RemoteProtocolError: 0x81 for an unknown, misplaced or malformed property, 0x82 for a forbidden duplicate, and
+            the row's ``fault`` for a value out of range.
     """
     length = cursor.variable()
     if length == 0:
@@ -220,13 +220,13 @@ def _read_property(cursor: Cursor, place: int, values: dict[str, Any]) -> None:
     if row.repeatable:
         values.setdefault(row.name, []).append(value)
     elif row.name in values:
-        raise violation(f"property {row.name} stands twice in one packet")
+        raise violation(f"property {row.name} appears twice in one packet")
     else:
         values[row.name] = value
 
 
 def encode_properties(properties: Properties, place: int) -> bytes:
-    """The properties as they stand in ``place``, with their length in front.
+    """Encode properties with their length prefix; ``place`` is a packet type or ``WILL``.
 
     Raises:
         LocalProtocolError: A property does not belong there, or its value is out of range.
@@ -238,7 +238,7 @@ def encode_properties(properties: Properties, place: int) -> bytes:
 
 
 def encode_property_fields(properties: Properties, place: int) -> bytes:
-    """The same without the length in front."""
+    """Encode properties without the length prefix."""
     parts: list[bytes] = []
     for row in PROPERTY_TABLE:
         value = getattr(properties, row.name)

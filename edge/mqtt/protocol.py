@@ -45,7 +45,7 @@ BRIDGE_FLAG = 0x80
 """Set in the protocol level by an MQTT 3.x bridge (Mosquitto's ``try_private``); not part of the standard."""
 
 MAXIMUM_REMAINING_LENGTH = 268_435_455
-"""What four bytes of seven bits can say (section 1.5.5)."""
+"""The largest Variable Byte Integer (section 1.5.5)."""
 
 MAXIMUM_PACKET_ID = 65_535
 """Packet identifiers are two bytes and never zero."""

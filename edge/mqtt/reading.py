@@ -1,4 +1,4 @@
-"""From bytes to packets: one reader a packet type, in one table.
+"""Decodes packets, with one reader per packet type.
 
 A reader gets the first byte, the body and the version, and knows nothing of a connection's state. Every fault is a
 ``RemoteProtocolError``.
@@ -39,7 +39,7 @@ STEP_BYTES = 8 << 10
 """Bytes of filters in one step of ``read_in_steps``: at most 10 ms."""
 
 _TOPIC_CACHE_ENTRIES = 4096
-"""Devices publish on few topics over and over; this bounds the cache to about 1.5 MB with the next figure."""
+"""Devices reuse a few topics. Together with the length limit, this bounds the cache to about 1.5 MB."""
 _TOPIC_CACHE_BYTES = 256
 """Longer topics are validated each time."""
 _topics: dict[bytes, str] = {}
@@ -49,9 +49,9 @@ def read_packet(first: int, body: bytes, version: ProtocolVersion) -> Packet:
     """The packet in a frame.
 
     Args:
-        first: The packet's first byte, already known to be one that ``version`` has.
-        body: All after the fixed header.
-        version: The connection's version; a CONNECT tells its own.
+        first: The packet's first byte, already validated for ``version``.
+        body: The bytes after the fixed header.
+        version: The connection's version; a CONNECT carries its own.
 
     Raises:
         RemoteProtocolError: The packet is malformed or breaks a rule that can be seen without the connection's state.
@@ -91,13 +91,13 @@ def read_publish(first: int, body: bytes, version: ProtocolVersion) -> Publish:
 
 
 def _new_topic(body: bytes, end: int, version: ProtocolVersion) -> str:
-    """The topic at the start of a PUBLISH, validated, and kept for the next time."""
+    """Decode, validate and cache the topic of a PUBLISH."""
     if end > len(body):
         raise malformed("a PUBLISH ends before its payload")
     encoded = body[2:end]
     topic = decode_string(encoded)
     if not topic and version is V5:
-        return topic  # A topic alias may stand for it.
+        return topic  # A topic alias may replace it.
     try:
         validate_topic(topic)
     except TopicError as error:
@@ -140,7 +140,7 @@ def _reason(cursor: Cursor, codes: frozenset[int]) -> int:
 
 
 def _closing_properties(cursor: Cursor, kind: PacketType) -> Properties:
-    """Properties that end the packet, and that may be left out together with their length."""
+    """Trailing properties, which may be omitted together with their length."""
     if not cursor.remaining:
         return NO_PROPERTIES
     properties = read_properties(cursor, kind)
@@ -200,7 +200,7 @@ def _subscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Subscrib
 
 
 def _filter(cursor: Cursor) -> str:
-    """The next filter, in its canonical form: from here on, a queue is a share group like any other."""
+    """The next filter in canonical form, so that later code treats `$queue/` as an ordinary share group."""
     topic_filter = cursor.string()
     try:
         validate_filter(topic_filter)  # [MQTT-4.8.2-1], [MQTT-4.8.2-2]
@@ -211,7 +211,7 @@ def _filter(cursor: Cursor) -> str:
 
 def _subscription(topic_filter: str, options: int, version: ProtocolVersion) -> Subscription:
     if version is ProtocolVersion.V3_1:
-        options &= 3  # MQTT 3.1 reserves the other bits without a word on their value.
+        options &= 3  # MQTT 3.1 reserves the other bits but does not specify their value.
     elif options & (0xC0 if version is V5 else 0xFC):
         raise malformed("subscription options have a reserved bit set")  # [MQTT-3.8.3-5]
     qos, handling = options & 3, options >> 4 & 3

@@ -1,6 +1,6 @@
-"""Reads CONNECT, the one packet that tells its own version (section 3.1).
+"""Decodes CONNECT, the only packet that carries its protocol version (section 3.1).
 
-An error carries the version to answer in, because nothing is agreed before it.
+Errors include the version to respond in, because none has been negotiated yet.
 """
 
 from contracts.errors import TopicError
@@ -23,8 +23,8 @@ def read_connect(_first: int, body: bytes, _version: ProtocolVersion) -> Connect
     """Read CONNECT.
 
     Raises:
-        RemoteProtocolError: With ``version`` set to that of the CONNECT, or, when that is not ours, to the one in
-            which to say so; left None when the other side does not speak MQTT at all.
+        RemoteProtocolError: Its ``version`` is that of the CONNECT, a fallback if that is unsupported, or None if the
+            protocol is not MQTT.
     """
     cursor = Cursor(body)
     name, level = cursor.binary(), cursor.byte()
@@ -72,7 +72,7 @@ def _read_connect(cursor: Cursor, version: ProtocolVersion, is_bridge: bool) -> 
 
 
 def _check_flags(flags: int, version: ProtocolVersion) -> None:
-    """What MQTT 3.1 leaves open and 3.1.1 and 5.0 do not."""
+    """Check the flag rules that MQTT 3.1.1 and 5.0 add to 3.1."""
     if flags & _RESERVED:
         raise malformed("the reserved flag of CONNECT is set")  # [MQTT-3.1.2-3]
     if not flags & _WILL and flags & (0x18 | _WILL_RETAIN):

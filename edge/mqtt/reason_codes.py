@@ -1,4 +1,4 @@
-"""Reason codes: what MQTT 5.0 has, which packet may carry which, and what MQTT 3.x has in their place.
+"""MQTT 5.0 reason codes, the packets that may carry them, and their MQTT 3.x equivalents.
 
 All mapping between the two families happens here and nowhere else.
 """
@@ -112,7 +112,7 @@ _REASONS_OF_RETURN_CODES: tuple[ReasonCode, ...] = (
 
 
 def return_code(reason: int) -> int | None:
-    """The CONNACK return code of MQTT 3.x for a reason code, or None when only a bare close says it."""
+    """The MQTT 3.x CONNACK return code for a reason code; None if the server must close without a CONNACK."""
     return _RETURN_CODES.get(reason)
 
 
@@ -127,7 +127,7 @@ def suback_code(reason: int, *, is_v5: bool) -> int:
 
 
 def connack_code(reason: int) -> int:
-    """The reason code with which CONNACK of MQTT 5.0 says a reason: itself, or the nearest that CONNACK may carry."""
+    """The nearest reason code that an MQTT 5.0 CONNACK may carry."""
     if reason in ALLOWED_CODES[PacketType.CONNACK]:
         return reason
     return ReasonCode.SERVER_UNAVAILABLE if reason == ReasonCode.SERVER_SHUTTING_DOWN else FAILURE

@@ -1,7 +1,7 @@
-"""The server's half of a connection: ``ordered_server`` adds ordering and back-pressure for a gateway.
+"""The server side of a connection. ``ordered_server`` adds ordering and back-pressure for a gateway.
 
 ``ConnectReceived`` waits for ``accept`` or ``refuse``, each message at QoS 1 and 2 for ``confirm_publish``; pings,
-releases and the in-flight window are looked after inside.
+releases and the in-flight window are handled internally.
 """
 
 from collections.abc import Sequence
@@ -48,25 +48,25 @@ _DEFAULT_RECEIVE_MAXIMUM = 65_535
 """What an absent Receive Maximum means (section 3.1.2.11.3)."""
 
 _UNLIMITED = 0xFFFF
-"""A Receive Maximum that need not be said."""
+"""The default Receive Maximum, which CONNACK omits."""
 
 
 class ServerConnection(Connection):
     """One client's connection, seen from the server.
 
     Args:
-        limits: What the server allows.
-        now: When the transport was opened, for the connect timeout; without it that begins with the first bytes.
+        limits: The server's limits.
+        now: When the transport was opened, for the connect timeout. Defaults to the first data received.
     """
 
     __slots__ = (
-        "_asks_response_as",
         "_authentication_method",
         "_client_expiry",
         "_deadline_from",
         "_is_bridge",
         "_keep_alive",
         "_needs_client_id",
+        "_response_client_id",
         "_server_keep_alive",
         "_window",
         "limits",
@@ -79,7 +79,7 @@ class ServerConnection(Connection):
         self._deadline_from = now
         self._keep_alive = 0
         self._needs_client_id = False
-        self._asks_response_as: str | None = None
+        self._response_client_id: str | None = None
         self._server_keep_alive: int | None = None
         self._window = limits.maximum_in_flight
         self._authentication_method: str | None = None
@@ -102,7 +102,7 @@ class ServerConnection(Connection):
         return None
 
     def handle_timeout(self, now: float) -> None:
-        """The deadline may have passed: end the connection if it has. Then drain as after ``receive_data``."""
+        """Close the connection if the deadline has passed. Then drain as after ``receive_data``."""
         self._now = now
         deadline = self.deadline()
         if deadline is None or now < deadline:
@@ -110,7 +110,7 @@ class ServerConnection(Connection):
         if self._state is State.CONNECTED:
             self._fail(
                 RemoteProtocolError(
-                    ReasonCode.KEEP_ALIVE_TIMEOUT, "nothing came for 1.5 times the keep alive"
+                    ReasonCode.KEEP_ALIVE_TIMEOUT, "no packet received within 1.5 times the keep alive"
                 )
             )
         else:
@@ -118,7 +118,7 @@ class ServerConnection(Connection):
 
     @property
     def authentication_method(self) -> str | None:
-        """What CONNECT named (MQTT 5.0)."""
+        """The Authentication Method of the CONNECT (MQTT 5.0)."""
         return self._authentication_method
 
     # Reading ----------------------------------------------------------------------------------------------------------
@@ -136,7 +136,7 @@ class ServerConnection(Connection):
             self._take_properties(packet.properties)
             self._check_will(packet.will)
             if packet.properties.request_response_information:
-                self._asks_response_as = packet.client_id
+                self._response_client_id = packet.client_id
         else:
             self._check_client_id(packet)
         self._is_bridge = packet.is_bridge
@@ -164,7 +164,7 @@ class ServerConnection(Connection):
     def _check_will(self, will: Will | None) -> None:
         if self.limits.check_payload_format and will is not None and not is_as_indicated(will):
             raise RemoteProtocolError(
-                ReasonCode.PAYLOAD_FORMAT_INVALID, "the will is not the UTF-8 that it says"
+                ReasonCode.PAYLOAD_FORMAT_INVALID, "the will payload is marked as UTF-8 but is not"
             )
 
     def _check_client_id(self, packet: Connect) -> None:
@@ -172,7 +172,7 @@ class ServerConnection(Connection):
         # A bridge's default client id contains its host name, whatever the length.
         is_limited = packet.version is ProtocolVersion.V3_1 and not packet.is_bridge
         if is_limited and self.limits.strict_3_1_client_id and not 1 <= len(packet.client_id) <= 23:
-            raise self._bad_client_id("MQTT 3.1 wants a client id of 1 to 23 characters")
+            raise self._bad_client_id("MQTT 3.1 requires a client id of 1 to 23 characters")
         if not packet.client_id and not packet.clean_start:
             raise self._bad_client_id("an empty client id needs Clean Session")  # [MQTT-3.1.3-8] of 3.1.1
 
@@ -202,7 +202,7 @@ class ServerConnection(Connection):
         method = packet.properties.authentication_method
         if self._authentication_method is None or method != self._authentication_method:
             raise violation(
-                "AUTH has another authentication method than CONNECT"
+                "the authentication method of AUTH differs from that of CONNECT"
             )  # [MQTT-4.12.0-5], [MQTT-4.12.1-1]
         is_open = self._state is State.CONNECTED
         if packet.reason_code == ReasonCode.SUCCESS or (
@@ -215,7 +215,7 @@ class ServerConnection(Connection):
         expiry = packet.properties.session_expiry_interval
         if expiry and not self._client_expiry:
             raise violation(
-                "a session that ends with its connection cannot be prolonged"
+                "DISCONNECT cannot set a Session Expiry Interval if it was 0 in CONNECT"
             )  # section 3.14.2.2.2
         was_open = self._state is State.CONNECTED
         self._events.append(DisconnectReceived(packet.reason_code, packet.properties))
@@ -245,22 +245,22 @@ class ServerConnection(Connection):
         properties: Properties = NO_PROPERTIES,
         now: float | None = None,
     ) -> None:
-        """Let the client in: CONNACK, what the session still had under way, then what the client sent meanwhile.
+        """Send CONNACK, resend the session's in-flight messages, and process any packets that followed the CONNECT.
 
-        Does nothing when the client has gone in the meantime. Then drain as after ``receive_data``.
+        Does nothing if the connection has closed. Then drain as after ``receive_data``.
 
         Args:
-            session_present: Whether the client goes on with a session.
-            assigned_client_id: The id chosen for a client that came without one.
-            session: The flows of that session, from an earlier connection; new ones by default.
-            is_kept: Whether the application keeps the session where it outlives this process; then a PUBREL makes
-                ``ReleaseReceived`` and its PUBCOMP waits for ``confirm_release``.
-            properties: More for CONNACK (MQTT 5.0): session expiry interval, response information, authentication data,
-                user properties … What follows from ``limits`` is added here.
-            now: The time, from which the keep alive counts; the time of the last call that told one by default.
+            session_present: Whether the client resumes a session.
+            assigned_client_id: The id for a client that sent an empty one.
+            session: The in-flight state from an earlier connection; empty by default.
+            is_kept: Whether the application persists the session. If so, PUBREL emits ``ReleaseReceived`` and PUBCOMP
+                waits for ``confirm_release``.
+            properties: Extra CONNACK properties (MQTT 5.0), such as the session expiry interval or authentication
+                data. Those derived from ``limits`` are added here.
+            now: The start of the keep alive. Defaults to the last time passed in.
 
         Raises:
-            LocalProtocolError: There is nothing to accept, or the assigned id is missing.
+            LocalProtocolError: No CONNECT is pending, or the assigned id is missing.
         """
         if not self._is_waiting():
             return
@@ -272,7 +272,7 @@ class ServerConnection(Connection):
         if not self._send(ConnAck(session_present, ReasonCode.SUCCESS, properties)):
             self._end(ReasonCode.PACKET_TOO_LARGE, will_wanted=False)  # [MQTT-3.1.2-24]
             return
-        self._is_kept = is_kept
+        self._is_persistent = is_kept
         self._framer.use_maximum(self.limits.maximum_packet_size)
         if session is not None:
             self._use_session(session)
@@ -282,16 +282,16 @@ class ServerConnection(Connection):
         self._read_frames()
 
     def _is_waiting(self) -> bool:
-        """Whether a CONNECT waits for its answer; False when the client has gone."""
+        """Whether a CONNECT is pending; False if the connection has closed."""
         if self._state in (State.AWAITING_ACCEPT, State.AUTHENTICATING):
             return True
         if self._state is State.CLOSED:
             return False
-        raise LocalProtocolError("no CONNECT waits for an answer")
+        raise LocalProtocolError("no CONNECT is pending")
 
     def _connack_properties(self, properties: Properties, assigned_client_id: str | None) -> Properties:
         if self._needs_client_id and not assigned_client_id:
-            raise LocalProtocolError("a client without an id must be told the one it got")  # [MQTT-3.2.2-16]
+            raise LocalProtocolError("an empty client id requires assigned_client_id")  # [MQTT-3.2.2-16]
         limits = self.limits
         return replace(
             properties,
@@ -306,19 +306,19 @@ class ServerConnection(Connection):
 
     def _response_information(self, assigned_client_id: str | None) -> str | None:
         template = self.limits.response_information
-        if template is None or self._asks_response_as is None:
+        if template is None or self._response_client_id is None:
             return None  # [MQTT-3.1.2-28]
-        client_id = self._asks_response_as or assigned_client_id or ""
-        # No topic can start with a client id that has wildcards in it; such a client is told nothing.
+        client_id = self._response_client_id or assigned_client_id or ""
+        # A client id with wildcards would make the response topic invalid.
         return None if "+" in client_id or "#" in client_id else template.replace("${clientid}", client_id)
 
     def refuse(self, reason: int, reason_string: str | None = None) -> None:
-        """Turn the client away: CONNACK with the reason (a bare close where MQTT 3.x has no word for it).
+        """Reject the CONNECT with a CONNACK, or just close if MQTT 3.x has no matching return code.
 
-        Does nothing when the client has gone in the meantime. Then drain as after ``receive_data``.
+        Does nothing if the connection has closed. Then drain as after ``receive_data``.
 
         Raises:
-            LocalProtocolError: There is nothing to refuse.
+            LocalProtocolError: No CONNECT is pending.
         """
         if self._is_waiting():
             self._refuse(reason, reason_string)
@@ -331,10 +331,10 @@ class ServerConnection(Connection):
         self._end(reason, will_wanted=False)
 
     def authenticate(self, reason: int, data: bytes | None = None, reason_string: str | None = None) -> None:
-        """Go on with enhanced authentication: CONTINUE_AUTHENTICATION, or SUCCESS at the end of a re-authentication.
+        """Send AUTH: CONTINUE_AUTHENTICATION, or SUCCESS at the end of a re-authentication.
 
         Raises:
-            LocalProtocolError: The client named no authentication method, or the reason is not one to send now.
+            LocalProtocolError: The client named no authentication method, or the reason is invalid in this state.
         """
         if self._state is State.CLOSED:
             return
@@ -360,18 +360,18 @@ class ServerConnection(Connection):
     def confirm_unsubscribe(
         self, packet_id: int, reasons: Sequence[int], properties: Properties = NO_PROPERTIES
     ) -> None:
-        """Answer UNSUBSCRIBE: for each filter, in order, its reason (MQTT 3.x is told none)."""
+        """Send UNSUBACK with a reason code per filter, in order. MQTT 3.x omits the codes."""
         if self._state is not State.CLOSED:
             self._send(UnsubAck(packet_id, tuple(reasons), properties))
 
     def disconnect(self, reason: int, properties: Properties = NO_PROPERTIES) -> None:
-        """End the connection: DISCONNECT with the reason (a bare close in MQTT 3.x). The will stands.
+        """Close the connection, with a DISCONNECT in MQTT 5.0. The will is still published.
 
         Raises:
-            LocalProtocolError: The properties have a session expiry interval, which is for clients to say.
+            LocalProtocolError: The properties have a session expiry interval, which only clients may send.
         """
         if properties.session_expiry_interval is not None:
-            raise LocalProtocolError("a server does not change the session's expiry")  # [MQTT-3.14.2-2]
+            raise LocalProtocolError("a server must not send a session expiry")  # [MQTT-3.14.2-2]
         is_open = self._state is State.CONNECTED
         if is_open and self._version is V5:
             self._send(Disconnect(reason, properties))

@@ -2,10 +2,10 @@
 
 Theory
 ------
-A connection has two halves that know of one another only through packets. Each half is in one state; a packet that the
+The two sides of a connection communicate only through packets. Each side is in one state; a packet that the
 table below does not list for that state is a protocol error of the peer (0x82), whatever its content.
 
-The server's half::
+The server side::
 
     AWAITING_CONNECT ──CONNECT──► AWAITING_ACCEPT ──accept()──► CONNECTED ──┐
             │                          │ ▲                                  │ DISCONNECT, fault, end of file,
@@ -13,14 +13,14 @@ The server's half::
             │              method: AUTHENTICATING ──accept()──► CONNECTED   │
             └──fault, timeout──► CLOSED ◄──refuse(), fault──────────────────┘
 
-* In AWAITING_ACCEPT the application makes up its mind (it asks Kafka, perhaps another node). The client may send on
-  before it has its CONNACK, so what arrives is held, unread, until ``accept()``. An empty set says so.
-* In AUTHENTICATING a client that named an authentication method may send AUTH and DISCONNECT alone [MQTT-3.1.2-30].
-* CLOSED is final: what still arrives is dropped, and commands do nothing.
+* In AWAITING_ACCEPT the application is deciding, which may involve Kafka or another node. The client may send packets
+  before the CONNACK; they stay buffered until ``accept()``, hence the empty set in the table.
+* In AUTHENTICATING a client that named an authentication method may send only AUTH and DISCONNECT [MQTT-3.1.2-30].
+* CLOSED is final: further input is dropped, and commands do nothing.
 
-The client's half is AWAITING_CONNACK until CONNACK, then CONNECTED, then CLOSED.
+The client side is AWAITING_CONNACK until CONNACK, then CONNECTED, then CLOSED.
 
-Inside CONNECTED run independent flows, one a packet identifier; ``inflight`` has them.
+While CONNECTED, each packet identifier has an independent flow; see ``inflight``.
 
 This module must never know bytes, time or sessions.
 """
@@ -31,27 +31,27 @@ from edge.mqtt.protocol import PacketType as P
 
 
 class Side(Enum):
-    """Which half of the connection this is."""
+    """The side of the connection."""
 
     SERVER = auto()
     CLIENT = auto()
 
 
 class State(Enum):
-    """Where a half stands."""
+    """The state of one side."""
 
     AWAITING_CONNECT = auto()
-    """Server: nothing came yet."""
+    """Server: no packet has arrived."""
     AWAITING_ACCEPT = auto()
-    """Server: CONNECT came, the application has not answered."""
+    """Server: CONNECT arrived, and the application has not answered."""
     AUTHENTICATING = auto()
-    """Server: the same, with an exchange of AUTH packets under way."""
+    """Server: AUTH packets are being exchanged before the CONNACK."""
     AWAITING_CONNACK = auto()
     """Client: CONNECT is sent."""
     CONNECTED = auto()
-    """Both: CONNACK with success went over."""
+    """Both: a successful CONNACK was sent or received."""
     CLOSED = auto()
-    """Both: over."""
+    """Both: the final state."""
 
 
 _BOTH_WAYS = (P.PUBLISH, P.PUBACK, P.PUBREC, P.PUBREL, P.PUBCOMP, P.DISCONNECT, P.AUTH)
@@ -68,9 +68,9 @@ RECEIVABLE: dict[tuple[Side, State], frozenset[P]] = {
     (Side.CLIENT, State.CONNECTED): frozenset({*_BOTH_WAYS, P.SUBACK, P.UNSUBACK, P.PINGRESP}),
     (Side.CLIENT, State.CLOSED): frozenset(),
 }
-"""What may arrive; an empty set means that nothing is read."""
+"""The packet types allowed in each state. With an empty set, nothing is read."""
 
 RECEIVABLE_BITS: dict[tuple[Side, State], int] = {
     key: sum(1 << kind for kind in kinds) for key, kinds in RECEIVABLE.items()
 }
-"""The same as one number, bit n for packet type n: a shift and a mask is what a packet can afford."""
+"""The same as a bit mask (bit n for packet type n), for the hot path."""

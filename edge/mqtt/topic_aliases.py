@@ -1,21 +1,21 @@
-"""Topic aliases on the messages that we send (section 3.3.2.3.4).
+"""Outbound topic aliases (section 3.3.2.3.4).
 
-The first topics that a connection brings get them, and keep them while it lasts: what is sent on any other topic stays
-the bytes that all receivers share, and no table is turned over by topics that come once. A topic is given its alias by
-a packet that carries both, so only a packet that is really sent may be taken from here, in the order of sending.
+A connection's first topics get the aliases and keep them. Other topics use the encoding that all receivers share, and
+one-off topics cannot churn the table. A packet with both topic and alias defines the alias, so every packet encoded
+here must be sent, in order.
 """
 
 from edge.mqtt.message import OutgoingMessage
 
 _ALIAS_BYTES = 3
-"""What the property costs; a topic that is no longer than that gains nothing."""
+"""The size of the property. An alias saves nothing for a topic of up to this length."""
 
 
 class SentAliases:
-    """One connection's.
+    """The outbound aliases of one connection.
 
     Args:
-        maximum: How many there may be: no alias above the client's maximum is sent [MQTT-3.3.2-11].
+        maximum: The highest alias, at most the client's Topic Alias Maximum [MQTT-3.3.2-11].
     """
 
     __slots__ = ("_aliases", "_maximum")
@@ -35,11 +35,11 @@ class SentAliases:
         """The packet as ``OutgoingMessage.parts`` gives it, with an alias; send it next.
 
         Args:
-            message: What is sent now; without an alias it is not too large.
+            message: The message, which must fit the size limit without an alias.
             flags: As in ``FrameKey``.
             subscription_ids: Those of the receiver's matching subscriptions.
-            remaining: What ``message.remaining()`` said.
-            maximum_packet_size: What the receiver takes.
+            remaining: The result of ``message.remaining()``.
+            maximum_packet_size: The receiver's Maximum Packet Size.
 
         Returns:
             The two parts; None when the message is to be sent without an alias.

@@ -1,8 +1,7 @@
-"""The wire of a connection: frames in, frames out, the state, and what becomes of a fault; no flows of messages.
+"""The packet layer of a connection: framing, state and protocol errors, without the publish flows.
 
-It does no I/O and has no clock: bytes come in by ``receive_data`` with the time, bytes go out by ``data_to_send``, and
-what happened is told by ``events_received``. After every call the I/O side looks at ``data_to_send``, ``close_wanted``
-and ``deadline``.
+It has no I/O and no clock. Pass bytes and the time to ``receive_data``. After every call, the I/O layer checks
+``events_received``, ``data_to_send``, ``close_wanted`` and ``deadline``.
 """
 
 from collections.abc import Callable
@@ -85,14 +84,14 @@ class Wire:
         self._end(None, will_wanted=self._state is State.CONNECTED)
 
     def events_received(self) -> list[Event]:
-        """What happened since the last call."""
+        """Drain the pending events."""
         events = self._events
         if events:
             self._events = []
         return events
 
     def data_to_send(self) -> list[bytes]:
-        """What to write, in order, since the last call."""
+        """Drain the pending output, in order."""
         output = self._output
         if output:
             self._output = []
@@ -100,12 +99,12 @@ class Wire:
 
     @property
     def state(self) -> State:
-        """Where the connection stands."""
+        """The connection's protocol state."""
         return self._state
 
     @property
     def version(self) -> ProtocolVersion:
-        """The version that CONNECT told; before it means nothing."""
+        """The protocol version; meaningless before CONNECT."""
         return self._version
 
     # Reading and ending -----------------------------------------------------------------------------------------------
@@ -130,7 +129,7 @@ class Wire:
                     return
                 first, body = frame
                 kind = first >> 4
-                self._last_packet_at = self._now  # [MQTT-3.1.2-22]: only what is complete counts
+                self._last_packet_at = self._now  # [MQTT-3.1.2-22]: only complete packets count
                 if self._receivable >> kind & 1:
                     handlers[kind](self, READERS[kind](first, body, self._version))
                 else:
@@ -160,7 +159,7 @@ class Wire:
         self._events.append(ConnectionEnded(reason_code, will_wanted))
 
     def _send(self, packet: Packet) -> bool:
-        """Write a packet; without its diagnosis where that is not wanted or too large, and not at all if still so."""
+        """Write a packet, omitting diagnostics that are unwanted or do not fit. False if it is still too large."""
         if not self._may_explain and not isinstance(packet, _MAY_ALWAYS_EXPLAIN):
             packet = _terse(packet)
         frame = write_packet(packet, self._version)

@@ -1,7 +1,7 @@
-"""From packets to bytes: one writer a packet type, in one table.
+"""Encodes packets, with one writer per packet type.
 
-Each writer returns the body; ``write_packet`` puts the fixed header in front. What a version does not have is left out
-(a reason code in MQTT 3.1.1) where that loses nothing but diagnosis, and refused where it would change the meaning.
+Each writer returns the body, and ``write_packet`` adds the fixed header. A field that the version lacks is omitted if
+it is only diagnostic (a reason code in MQTT 3.1.1), and rejected if omitting it would change the meaning.
 """
 
 from collections.abc import Callable
@@ -85,7 +85,7 @@ def _filter(topic_filter: str) -> bytes:
 
 def _write_connect(packet: Connect, version: ProtocolVersion) -> bytes:
     if packet.version is not version:
-        raise LocalProtocolError("a CONNECT is written in its own version")
+        raise LocalProtocolError("a CONNECT must be written in its own version")
     if packet.password is not None and packet.user_name is None and version is not V5:
         raise LocalProtocolError("a password needs a user name")  # [MQTT-3.1.2-22] of 3.1.1
     flags = 2 * packet.clean_start
@@ -154,7 +154,7 @@ def _write_acknowledgement(packet: PubAck, version: ProtocolVersion) -> bytes:
 
 
 def _reason_and_properties(reason: int, properties: Properties, kind: PacketType) -> bytes:
-    """Both, or as little as says the same: nothing for plain success, no properties where there are none."""
+    """The shortest encoding: empty for plain success, and no property length without properties."""
     code = _reason(reason, kind)
     if properties is not NO_PROPERTIES and properties != NO_PROPERTIES:
         return bytes((code,)) + encode_properties(properties, kind)
@@ -208,7 +208,7 @@ def _write_disconnect(packet: Disconnect, version: ProtocolVersion) -> bytes:
 
 def _write_auth(packet: Auth, version: ProtocolVersion) -> bytes:
     if version is not V5:
-        raise LocalProtocolError("AUTH is of MQTT 5.0 alone")
+        raise LocalProtocolError("AUTH requires MQTT 5.0")
     code = _reason(packet.reason_code, PacketType.AUTH)
     if not code and packet.properties == NO_PROPERTIES:
         return b""

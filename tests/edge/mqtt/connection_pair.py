@@ -1,4 +1,4 @@
-"""A server and a client that talk to one another without a network, and what tests ask of them."""
+"""An in-memory server and client pair, and related test tools."""
 
 from dataclasses import replace
 
@@ -14,7 +14,7 @@ LIMITS = ServerLimits()
 
 
 class ConnectionPair:
-    """Both halves, connected, with all that either says carried over by ``exchange``."""
+    """A connected server and client; ``exchange`` moves bytes between them."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class ConnectionPair:
         self.client_events.clear()
 
     def exchange(self, now: float = 1.0) -> None:
-        """Carry bytes over until neither side has more to say; events pile up in the lists."""
+        """Move bytes until neither side has output. Events accumulate in the lists."""
         while True:
             to_server = b"".join(self.client.data_to_send())
             to_client = b"".join(self.server.data_to_send())
@@ -64,7 +64,7 @@ def connected_server(
     connect: Connect | None = None,
     now: float = 0.0,
 ) -> ServerConnection:
-    """A server whose client is in, with nothing left to drain."""
+    """A server with an accepted client and nothing left to drain."""
     server = ServerConnection(limits, now)
     server.receive_data(packet_bytes(connect or Connect("c", version), version), now)
     assert [type(event) for event in server.events_received()] == [ConnectReceived]
@@ -74,10 +74,10 @@ def connected_server(
 
 
 def packet_bytes(packet: Packet, version: ProtocolVersion = ProtocolVersion.V5) -> bytes:
-    """What the packet is on the wire."""
+    """The packet's bytes."""
     return write_packet(packet, version)
 
 
 def sent(connection: ServerConnection | ClientConnection) -> bytes:
-    """All that the connection has to say."""
+    """All pending output."""
     return b"".join(connection.data_to_send())

@@ -1,6 +1,6 @@
-"""Named packets as data: bytes and what they mean, and bytes that mean nothing and the reason to say so.
+"""Named test cases: valid packets with their bytes, and invalid bytes with their reason codes.
 
-Used by the tests of the reader, the writer, the framer and both connections. Hex, spaces are for the eye.
+Used by the tests of the reader, the writer, the framer and both connections. Spaces in the hex are ignored.
 """
 
 from dataclasses import dataclass
@@ -45,7 +45,7 @@ class PacketCase:
     data: bytes
     packet: Packet
     is_canonical: bool = True
-    """Whether the writer makes just these bytes."""
+    """Whether the writer produces exactly these bytes."""
 
 
 @dataclass(frozen=True)

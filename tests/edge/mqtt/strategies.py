@@ -13,7 +13,7 @@ from edge.mqtt.reason_codes import ALLOWED_CODES
 V5 = ProtocolVersion.V5
 
 BOUNDED = settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-"""Enough examples to find a fault over a few runs; no deadline, as a busy machine is no fault of ours."""
+"""Enough examples to find a bug over a few runs. No deadline, because the machine may be busy."""
 
 texts = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=12)
 topics = st.text(st.characters(exclude_characters="\0+#", exclude_categories=["Cs"]), min_size=1, max_size=12)
@@ -52,7 +52,7 @@ _FLAGS = {
 
 @st.composite
 def properties(draw: st.DrawFn, place: int) -> Properties:
-    """Properties that may stand in ``place``."""
+    """Properties that are allowed in ``place``."""
     rows = [row for row in PROPERTY_TABLE if place in row.places]
     chosen = draw(st.lists(st.sampled_from(rows), max_size=4, unique_by=lambda row: row.name))
     values: dict[str, Any] = {}

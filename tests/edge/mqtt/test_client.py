@@ -1,4 +1,4 @@
-"""The client's half, against a server's half or against bytes."""
+"""The client side, against a server connection or raw bytes."""
 
 import pytest
 

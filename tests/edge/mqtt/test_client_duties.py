@@ -1,4 +1,4 @@
-"""What the standards want of clients, shown on ours."""
+"""Our client meets the specifications' requirements for clients."""
 
 from __future__ import annotations
 

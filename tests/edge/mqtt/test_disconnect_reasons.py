@@ -1,6 +1,6 @@
 """Each end of a connection that the standard has a reason code for, and that code in DISCONNECT (section 4.13).
 
-MQTT 3.x is told nothing. Before CONNACK it is the CONNACK that tells, never a DISCONNECT [MQTT-3.14.0-1].
+MQTT 3.x gets no reason. Before acceptance the CONNACK carries it, never a DISCONNECT [MQTT-3.14.0-1].
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ def test_our_wish(reason: R) -> None:
     "packet", [Subscribe(1, (Subscription("a"),)), Auth(R.RE_AUTHENTICATE, method("S")), PubComp(1)], ids=repr
 )
 def test_before_connect_nothing_is_said(packet: Packet) -> None:
-    """No version is agreed in which to say it."""
+    """No protocol version has been negotiated for a response."""
     server = ServerConnection(LIMITS, 0.0)
     server.receive_data(packet_bytes(packet), 0.0)
     assert ended_with(server) == [R.PROTOCOL_ERROR]

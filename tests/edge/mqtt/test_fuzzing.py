@@ -1,6 +1,6 @@
-"""Junk, and packets that are nearly right: only the documented error comes out, and connections end as they should.
+"""Random and mutated packets raise only the documented error, and close connections correctly.
 
-By hypothesis, which finds the smallest failing case, and by plain random numbers from fixed seeds, which try many more.
+Hypothesis finds minimal failures; seeded random inputs cover many more cases.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class Application:
         self.sent: list[bytes] = []
 
     def receive(self, data: bytes) -> None:
-        """Bytes come in; what follows from them is dealt with."""
+        """Feed bytes and handle the resulting events."""
         self.connection.receive_data(data, 1.0)
         while events := self.connection.events_received():
             for event in events:
@@ -130,7 +130,7 @@ class Application:
             server.confirm_unsubscribe(event.packet.packet_id, [0] * len(event.packet.filters))
 
     def check(self) -> None:
-        """The state is one that may be, ended is ended once and for all, and all that was said can be read."""
+        """The state is valid, a closed connection stays closed, and all output can be decoded."""
         connection = self.connection
         is_over = connection.state is State.CLOSED
         ends = [event for event in self.events if isinstance(event, ConnectionEnded)]
@@ -225,7 +225,7 @@ def test_a_client_takes_streams_that_are_nearly_right(seed: int) -> None:
 @BOUNDED
 @given(versioned_packets(), st.randoms(use_true_random=False))
 def test_readers_say_nothing_but_the_documented_error(versioned: tuple, noise: random.Random) -> None:  # type: ignore[type-arg]
-    """Of any valid packet, spoilt: its body by its own reader and by that of each other type, in each version."""
+    """Decode a mutated packet body with every reader, in every version."""
     packet, version = versioned
     frame = spoil(write_packet(packet, version), noise)
     with suppress(RemoteProtocolError):

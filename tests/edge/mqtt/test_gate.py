@@ -1,4 +1,4 @@
-"""A gate before the window: what it holds back keeps its order, and goes when it opens."""
+"""A gate holds deliveries back in order, and releases them when it opens."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 
 
 class Counted:
-    """Lets so many through."""
+    """Admits a set number of deliveries."""
 
     def __init__(self, room: int) -> None:
         self.room = room
@@ -49,13 +49,13 @@ def test_what_it_holds_back_goes_in_order(version: ProtocolVersion) -> None:
     outcomes = [server.deliver(OutgoingMessage("t", b"%d" % n), 1) for n in range(5)]
     assert outcomes == [DeliveryOutcome.SENT] * 2 + [DeliveryOutcome.QUEUED] * 3
     assert publishes(server) == [0, 1]
-    answer(server, PubAck(1), PubAck(2))  # there is room in the window, and none in time
+    answer(server, PubAck(1), PubAck(2))  # the window has room, but the gate is closed
     assert publishes(server) == []
     assert not server.has_room
     gate.room = 2
     server.continue_deliveries()
     assert publishes(server) == [2, 3]
-    assert server.deliver(OutgoingMessage("t", b"9"), 0) is DeliveryOutcome.SENT  # QoS 0 is not asked about
+    assert server.deliver(OutgoingMessage("t", b"9"), 0) is DeliveryOutcome.SENT  # QoS 0 bypasses the gate
     gate.room = 9
     server.continue_deliveries()
     assert publishes(server) == [9, 4]

@@ -1,4 +1,4 @@
-"""Sessions that the application keeps: it chooses packet identifiers, and each step at QoS 2 waits for its note."""
+"""Sessions that the application persists: it chooses packet identifiers and records each QoS 2 step."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The reader against the table of packets, and against bytes that mean nothing."""
+"""The reader against valid and invalid packets."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""The server's half: CONNECT and its answers, time, the end, and the byte cases that concern one connection."""
+"""The server side: CONNECT handling, timeouts, closing, and the packet cases for one connection."""
 
 import sys
 
@@ -169,7 +169,7 @@ class TestConnect:
         "case", [pytest.param(case, marks=case.marks, id=case.name) for case in MALFORMED_CONNECTS]
     )
     def test_malformed(self, case: MalformedCase) -> None:
-        """No CONNACK in 3.x, but for a version that is not ours; version 5 is told the reason, and why."""
+        """MQTT 3.x gets a CONNACK only for an unsupported version; MQTT 5 gets a reason code and string."""
         server = opened(case.data + packet_bytes(Publish("late"), V311))
         assert server.close_wanted
         assert server.events_received() == [ConnectionEnded(case.reason, False)]

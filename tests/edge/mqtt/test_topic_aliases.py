@@ -1,4 +1,4 @@
-"""Topic aliases to the client: whatever is sent, it reads the topics that were meant (section 3.3.2.3.4)."""
+"""The client resolves every outbound topic alias to the original topic (section 3.3.2.3.4)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def allowing(maximum: int | None, **more: Any) -> Connect:
 
 
 def sent_publishes(server: ServerConnection) -> list[Publish]:
-    """What the server has to send, as it stands on the wire."""
+    """The server's pending packets, with aliases unresolved."""
     packets = read_all(server.data_to_send(), V5)
     assert all(isinstance(packet, Publish) for packet in packets)
     return [packet for packet in packets if isinstance(packet, Publish)]
@@ -149,7 +149,7 @@ def test_what_is_not_sent_gives_no_alias() -> None:
 
 
 def test_the_next_connection_begins_anew() -> None:
-    """What is sent again on another connection says its topic, at least the first time [MQTT-3.3.2-7]."""
+    """The first retransmission on a new connection includes its topic [MQTT-3.3.2-7]."""
     server = connected_server(connect=allowing(1))
     for _ in range(2):
         server.deliver(OutgoingMessage("topic"), 1)
