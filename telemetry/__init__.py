@@ -1,1 +1,1 @@
-"""How a process tells how it is: metrics and health over HTTP, and logs. It knows nothing of what the process does."""
+"""Metrics, health checks and logging for all components."""

@@ -1,4 +1,4 @@
-"""HOST:PORT as a setting's value."""
+"""Parsing and formatting of HOST:PORT addresses."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ Address = tuple[str, int]
 
 
 def parse_listen(text: str) -> Address:
-    """Split HOST:PORT; an IPv6 address stands in brackets.
+    """Split HOST:PORT; an IPv6 address is in brackets.
 
     Raises:
-        ValueError: It is not of that form; the message says what to write.
+        ValueError: It is malformed; the message says what to write.
     """
     host, colon, port = text.rpartition(":")
     if not colon or not host or not port.isdecimal() or int(port) > 65535:
@@ -19,6 +19,6 @@ def parse_listen(text: str) -> Address:
 
 
 def http_url(address: Address) -> str:
-    """An address as a URL's beginning."""
+    """The base URL of an address."""
     host, port = address
     return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"

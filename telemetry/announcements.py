@@ -1,4 +1,4 @@
-"""What this process tells whoever started it, on standard output: people, systemd, the embedded stack."""
+"""Machine-readable lines on standard output, for the operator or supervisor that started the process."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ from collections.abc import Mapping
 
 
 def announce(what: str, details: Mapping[str, object]) -> None:
-    """Write a line: what has happened, and JSON."""
+    """Write one line: the event name, then its details as JSON."""
     sys.stdout.write(f"{what} {json.dumps(details)}\n")
     sys.stdout.flush()

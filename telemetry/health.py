@@ -1,7 +1,6 @@
-"""Checks of a process, and what they come to: ready or not, which check fails, and since when.
+"""Health checks: whether a process is ready, which checks fail, and since when.
 
-A check tells what is wrong, at once; one that has to ask somebody, who may not answer, is put into an `Asked`. Nothing
-is looked at but when somebody wants to know.
+Checks run only on demand and must return immediately. Wrap one that may block in `Asked`.
 """
 
 from __future__ import annotations
@@ -18,31 +17,31 @@ Clock = Callable[[], float]
 
 @dataclass(frozen=True)
 class Failure:
-    """What is wrong."""
+    """The result of a failing check."""
 
     reason: str
-    """In a sentence."""
+    """One sentence for operators."""
     since: float | None = None
-    """Seconds since 1970; None: since somebody noticed."""
+    """Seconds since 1970; defaults to when the failure was first observed."""
     is_degraded: bool = False
     """Whether the process still serves its clients, so that it stays ready."""
 
 
 Check = Callable[[], Failure | None]
-"""None: nothing is wrong. It may be called from any thread."""
+"""Returns None if healthy. It may be called from any thread."""
 
 FRESH_SECONDS = 2.0
-"""An answer is good for so long: whoever asks more often costs nothing more."""
-PATIENCE_SECONDS = 0.5
-"""A report waits so long for an answer, then it is made of the last one: Kubernetes, for one, waits for a second."""
-FIRST_PATIENCE_SECONDS = 3.0
-"""The same while there is no last one."""
-SILENCE_SECONDS = 5.0
-"""Who has not answered for so long fails the check."""
+"""How long a result is cached."""
+WAIT_SECONDS = 0.5
+"""How long to wait before falling back to the previous result. Kubernetes probes time out after one second."""
+FIRST_WAIT_SECONDS = 3.0
+"""How long to wait if there is no previous result."""
+TIMEOUT_SECONDS = 5.0
+"""A check that runs for longer than this fails."""
 
 
 class Asked:
-    """A check that may take its time: it is made in a thread, and answered for by what it found last."""
+    """Runs a blocking check in a thread and caches its result."""
 
     def __init__(
         self,
@@ -52,58 +51,58 @@ class Asked:
         *,
         fresh: float = FRESH_SECONDS,
     ) -> None:
-        """Ask nothing yet.
+        """Wrap a check without running it.
 
         Args:
             check: May block.
-            clock: Seconds that go on evenly.
+            clock: Monotonic seconds.
             now: Seconds since 1970.
-            fresh: For how many seconds an answer is good.
+            fresh: Seconds for which a result is cached.
         """
         self._check = check
         self._fresh = fresh
         self._clock = clock
         self._now = now
         self._lock = threading.Lock()
-        self._answered = threading.Event()
-        self._asked_at: float | None = None
-        self._answered_at: float | None = None
-        self._found: Failure | None = None
+        self._finished = threading.Event()
+        self._started_at: float | None = None
+        self._finished_at: float | None = None
+        self._result: Failure | None = None
 
     def __call__(self) -> Failure | None:
         """See `Check`."""
         if self.begin():
-            self._answered.wait(FIRST_PATIENCE_SECONDS if self._answered_at is None else PATIENCE_SECONDS)
+            self._finished.wait(FIRST_WAIT_SECONDS if self._finished_at is None else WAIT_SECONDS)
         with self._lock:
-            asked_at, clock = self._asked_at, self._clock()
-            if asked_at is None:
-                return self._found
-            waited = clock - asked_at
-            if waited > SILENCE_SECONDS or self._answered_at is None:
-                return Failure(f"there has been no answer for {waited:.0f} s", self._now() - waited)
-            return self._found
+            started_at, clock = self._started_at, self._clock()
+            if started_at is None:
+                return self._result
+            waited = clock - started_at
+            if waited > TIMEOUT_SECONDS or self._finished_at is None:
+                return Failure(f"no response for {waited:.0f} s", self._now() - waited)
+            return self._result
 
     def begin(self) -> bool:
-        """Ask, unless that was done a moment ago; returns whether an answer is due."""
+        """Start the check unless the cached result is fresh; returns whether it is running."""
         with self._lock:
-            if self._asked_at is not None:
+            if self._started_at is not None:
                 return True
             at = self._clock()
-            if self._answered_at is not None and at - self._answered_at < self._fresh:
+            if self._finished_at is not None and at - self._finished_at < self._fresh:
                 return False
-            self._asked_at = at
-            self._answered.clear()
+            self._started_at = at
+            self._finished.clear()
         threading.Thread(target=self._run, name="health-check", daemon=True).start()
         return True
 
     def _run(self) -> None:
         try:
             found = self._check()
-        except Exception as error:  # a check that breaks must not pass for one that finds nothing
-            found = Failure(f"the check broke: {type(error).__name__}: {error}")
+        except Exception as error:  # a check that raises must not count as healthy
+            found = Failure(f"the check raised {type(error).__name__}: {error}")
         with self._lock:
-            self._found, self._answered_at, self._asked_at = found, self._clock(), None
-            self._answered.set()
+            self._result, self._finished_at, self._started_at = found, self._clock(), None
+            self._finished.set()
 
 
 class Health:
@@ -131,12 +130,12 @@ class Health:
         self._checks[name] = check
 
     def failures(self, exclude: Collection[str] = ()) -> dict[str, Failure]:
-        """Make the checks; those that fail, each with its time."""
+        """Run the checks; returns the failures by name, each with its start time."""
         found: dict[str, Failure] = {}
         checks = {name: check for name, check in list(self._checks.items()) if name not in exclude}
         for check in checks.values():
             if isinstance(check, Asked):
-                check.begin()  # all at once: their answers are waited for together
+                check.begin()  # start all first, so that they run concurrently
         for name, check in checks.items():
             failure = check()
             if failure is None:
@@ -168,7 +167,7 @@ def _status(failures: Collection[Failure]) -> str:
 def report(
     health: Health, failures: Mapping[str, Failure], exclude: Collection[str], now: float
 ) -> dict[str, Any]:
-    """What is told of checks: `status`, and of each its own, the reason, and since when in two forms."""
+    """The body of a health response: the overall status, and each check's status, reason, start and duration."""
     checks: dict[str, Any] = {}
     for name in health.names:
         if name in exclude:

@@ -1,4 +1,4 @@
-"""What Spark says of the last batch of streaming queries; it is asked when somebody wants to know."""
+"""Metrics of the last batch of Spark streaming queries, read at scrape time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from prometheus_client.registry import Collector
 
 
 class LastBatchCollector(Collector):
-    """Its duration and size; of several queries, each by its labels."""
+    """Collects the duration and row count of each query's last batch."""
 
     def __init__(
         self,
@@ -18,32 +18,32 @@ class LastBatchCollector(Collector):
         last_progress: Mapping[tuple[str, ...], Callable[[], Mapping[str, Any] | None]],
         labels: Sequence[str] = (),
     ) -> None:
-        """Prepare.
+        """Create the collector.
 
         Args:
-            prefix: Of the metrics' names.
-            last_progress: By the labels' values, `lastProgress` of the running query; None while no batch has ended,
-                or nobody can say.
-            labels: What tells queries apart.
+            prefix: The prefix of the metric names.
+            last_progress: Each query's `lastProgress`, by label values. It returns None before the first batch
+                completes, or if Spark is unavailable.
+            labels: The label names that distinguish the queries.
         """
         self._prefix = prefix
         self._last_progress = last_progress
         self._labels = labels
 
     def describe(self) -> Iterable[Metric]:
-        """Nothing is asked for the sake of names."""
+        """Nothing, so that registering does not query Spark."""
         return []
 
     def collect(self) -> Iterator[Metric]:
         """See `Collector`."""
         seconds = GaugeMetricFamily(
             f"{self._prefix}last_batch_duration_seconds",
-            "How long the last batch that has ended took.",
+            "Duration of the last completed batch.",
             labels=self._labels,
         )
         rows = GaugeMetricFamily(
             f"{self._prefix}last_batch_rows",
-            "Records that the last batch that has ended has read.",
+            "Records read by the last completed batch.",
             labels=self._labels,
         )
         for values, last_progress in self._last_progress.items():

@@ -1,9 +1,8 @@
-"""How logs are written: lines for people, or JSON for machines, by the standard library's logging.
+"""Text and JSON formats for the standard library's logging.
 
-A line in JSON has `time`, `level`, `logger` and `message`, what the process is (`part`, `node`), and what its event is
-about: `client`, `message_id` (`<partition>:<offset>` in `tbmq.msg.all`) and the like, where the code gives them as
-`extra`. Payloads, passwords and tokens are never given to a logger. Both formats escape control characters, so
-callers may log client ids and topics as they are.
+A JSON line has `time`, `level`, `logger`, `message`, the process's identity (`part`, `node`), and any `extra` fields,
+such as `client` or `message_id` (`<partition>:<offset>` in `tbmq.msg.all`). Never log payloads, passwords or tokens.
+Both formats escape control characters, so callers may log client ids and topics as they are.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ LEVELS = ("debug", "info", "warning", "error")
 
 
 class LogFormat(StrEnum):
-    """How a line is written."""
+    """The format of log lines."""
 
     TEXT = "text"
     JSON = "json"
@@ -55,18 +54,18 @@ class _JsonLine(JsonFormatter):
 
 
 def formatter(format: LogFormat, **about: str) -> logging.Formatter:
-    """What writes a line; `about` is what all lines of the process say in JSON, such as `part` and `node`."""
+    """Create a formatter; `about` holds the fields of every JSON line, such as `part` and `node`."""
     if format is LogFormat.TEXT:
         return _TextLine(TEXT_FORMAT)
     return _JsonLine("%(message)s", static_fields=dict(about), json_ensure_ascii=False)
 
 
 def configure_logs(format: LogFormat, level: str, **about: str) -> None:
-    """Have all loggers of this process write to standard error.
+    """Send all logging to standard error.
 
     Args:
-        format: How.
-        level: From which level on, one of `LEVELS`.
+        format: Text or JSON.
+        level: The minimum level, one of `LEVELS`.
         about: As for `formatter`.
     """
     handler = logging.StreamHandler(sys.stderr)

@@ -1,4 +1,4 @@
-"""What every process shows beside its own metrics."""
+"""The metrics that every process exports."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from telemetry.version import installed_version
 
 
 def process_registry(part: str, **about: str) -> CollectorRegistry:
-    """A registry with what the system says of the process, and `sluicemq_process_info`.
+    """A registry with the standard process metrics and `sluicemq_process_info`.
 
     Args:
-        part: What it is: `gateway`, `coordinator`, `router`, `sink` or `admin`.
-        about: What tells it from others, such as `node`.
+        part: The component: `gateway`, `coordinator`, `router`, `sink` or `admin`.
+        about: Labels that identify the instance, such as `node`.
     """
-    disable_created_metrics()  # type: ignore[no-untyped-call]  # a series more for each counter, which the process' start time tells as well
+    disable_created_metrics()  # type: ignore[no-untyped-call]  # they duplicate the process start time
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
-    info = Info("sluicemq_process", "What this process is; its value is always 1.", registry=registry)
+    info = Info("sluicemq_process", "The component and version of this process; always 1.", registry=registry)
     info.info({"part": part, "version": installed_version(), **about})
     return registry

@@ -1,8 +1,7 @@
-"""A small HTTP server in a thread: `/metrics` for Prometheus, `/health/live` and `/health/ready` for supervisors.
+"""A small HTTP server: `/metrics` for Prometheus, `/health/live` and `/health/ready` for supervisors.
 
-It is Python's own WSGI server around prometheus_client's application. In a thread, since the process' main one may be
-busy, or hang, which is what one wants to hear then. It answers anybody who reaches it, so where it listens is the
-operator's choice.
+It runs the standard library's WSGI server in its own thread, so that it responds even when the main thread hangs. It
+has no authentication; the operator chooses the listen address.
 """
 
 from __future__ import annotations
@@ -27,26 +26,26 @@ from telemetry.addresses import Address
 from telemetry.health import Check, Health, report
 
 METRICS, LIVE, READY = "/metrics", "/health/live", "/health/ready"
-_SECONDS_TO_ASK = 5.0
-"""Whoever connects and says nothing is not waited for longer."""
-_MOST_REQUESTS = 16
-"""Answered at a time; more connections than that are closed at once."""
+_REQUEST_TIMEOUT_SECONDS = 5.0
+"""Idle connections are closed after this time."""
+_MAX_REQUESTS = 16
+"""Concurrent requests; further connections are closed immediately."""
 _JSON = ("Content-Type", "application/json")
-_UNSTORED = ("Cache-Control", "no-store")
+_NO_STORE = ("Cache-Control", "no-store")
 
 
 class HealthCollector(Collector):
-    """`sluicemq_health_check_failing`: what `/health/ready` says, for Prometheus."""
+    """Exports the checks of `/health/ready` as `sluicemq_health_check_failing`."""
 
     def __init__(self, health: Health) -> None:
         self._health = health
 
     def describe(self) -> Iterable[Metric]:
-        """Nothing is checked for the sake of names."""
+        """Describe the metric without running the checks."""
         return [self._family()]
 
     def collect(self) -> Iterable[Metric]:
-        """Make the checks."""
+        """Run the checks."""
         family, failures = self._family(), self._health.failures()
         for name in self._health.names:
             family.add_metric([name], float(name in failures))
@@ -62,16 +61,16 @@ class TelemetryServer:
     """Serves until it is closed."""
 
     def __init__(self, address: Address, registry: CollectorRegistry, live: Health, ready: Health) -> None:
-        """Listen, and answer.
+        """Start serving.
 
         Args:
-            address: Where; port 0 takes a free one.
-            registry: What `/metrics` shows.
-            live: What `/health/live` checks: whether only a restart can help.
-            ready: What `/health/ready` checks.
+            address: The listen address; port 0 picks a free port.
+            registry: The metrics for `/metrics`.
+            live: The checks of `/health/live`: failures that only a restart can repair.
+            ready: The checks of `/health/ready`.
 
         Raises:
-            OSError: It can't be listened on; it stands in `filename`.
+            OSError: Cannot listen on the address, which is in `filename`.
         """
         self._metrics = make_wsgi_app(registry)
         self._health = {LIVE: live, READY: ready}
@@ -86,12 +85,12 @@ class TelemetryServer:
 
     @property
     def address(self) -> Address:
-        """Where it listens."""
+        """The bound address."""
         host, port = self._server.server_address[:2]
         return str(host), int(port)
 
     def close(self) -> None:
-        """Answer no more."""
+        """Stop serving."""
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
@@ -99,26 +98,26 @@ class TelemetryServer:
     def _answer(self, environ: WSGIEnvironment, start: StartResponse) -> Iterable[bytes]:
         path = environ.get("PATH_INFO", "")
         if environ.get("REQUEST_METHOD") not in ("GET", "HEAD"):
-            return _told(start, "405 Method Not Allowed", {"error": "ask with GET"})
+            return _json_response(start, "405 Method Not Allowed", {"error": "method not allowed: use GET"})
         if path == METRICS:
-            shown: Iterable[bytes] = self._metrics(environ, start)
-            return shown
+            body: Iterable[bytes] = self._metrics(environ, start)
+            return body
         if (health := self._health.get(path)) is None:
-            there = ", ".join((METRICS, LIVE, READY))
-            return _told(start, "404 Not Found", {"error": f"there are {there}"})
+            paths = ", ".join((METRICS, LIVE, READY))
+            return _json_response(start, "404 Not Found", {"error": f"unknown path: use one of {paths}"})
         exclude = frozenset(parse_qs(environ.get("QUERY_STRING", "")).get("exclude", ()))
         failures = health.failures(exclude)
-        told = report(health, failures, exclude, time.time())
-        status = "503 Service Unavailable" if told["status"] == "down" else "200 OK"
-        # A gateway without a store has no check of it: whoever asks all of them alike must not be refused.
+        content = report(health, failures, exclude, time.time())
+        status = "503 Service Unavailable" if content["status"] == "down" else "200 OK"
+        # Unknown names are not an error, so that one probe URL suits gateways with and without a store.
         if unknown := sorted(exclude.difference(health.names)):
-            told["no_such_check"] = unknown
-        return _told(start, status, told)
+            content["no_such_check"] = unknown
+        return _json_response(start, status, content)
 
 
-def _told(start: StartResponse, status: str, content: dict[str, Any]) -> Iterable[bytes]:
+def _json_response(start: StartResponse, status: str, content: dict[str, Any]) -> Iterable[bytes]:
     body = json.dumps(content, ensure_ascii=False).encode() + b"\n"
-    start(status, [_JSON, _UNSTORED, ("Content-Length", str(len(body)))])
+    start(status, [_JSON, _NO_STORE, ("Content-Length", str(len(body)))])
     return [body]
 
 
@@ -129,16 +128,16 @@ def serving(
     checks: Mapping[str, Check],
     live: Mapping[str, Check] | None = None,
 ) -> Iterator[None]:
-    """Serve while the block runs, where there is an address.
+    """Serve metrics and health checks while the block runs.
 
     Args:
-        registry: What `/metrics` shows.
-        address: Where; None: nowhere.
+        registry: The metrics for `/metrics`.
+        address: The listen address; None disables the server.
         checks: Those of `/health/ready`.
         live: Those of `/health/live`: failures that only a restart can repair.
 
     Raises:
-        OSError: It can't be listened on; it stands in `filename`.
+        OSError: Cannot listen on the address, which is in `filename`.
     """
     if address is None:
         yield
@@ -148,10 +147,10 @@ def serving(
 
 
 class _Handler(WSGIRequestHandler):
-    timeout = _SECONDS_TO_ASK
+    timeout = _REQUEST_TIMEOUT_SECONDS
 
     def log_message(self, format: str, *args: object) -> None:
-        """Say nothing: a scrape every few seconds is no news."""
+        """Suppress the access log, which scrapes would flood."""
 
 
 class _Server(ThreadingMixIn, WSGIServer):
@@ -159,31 +158,31 @@ class _Server(ThreadingMixIn, WSGIServer):
     block_on_close = False  # a client that reads slowly must not keep the process from ending
 
     def __init__(self, *args: Any) -> None:
-        self._free = threading.Semaphore(_MOST_REQUESTS)
+        self._free = threading.Semaphore(_MAX_REQUESTS)
         super().__init__(*args)
 
     def server_bind(self) -> None:
-        """Without asking for this host's name, which may take seconds where nobody knows it."""
+        """Bind without the reverse DNS lookup, which can take seconds."""
         TCPServer.server_bind(self)
         self.server_name, self.server_port = str(self.server_address[0]), int(self.server_address[1])
         self.setup_environ()
 
     def process_request(self, request: Any, client_address: Any) -> None:
-        """In a thread, if there are not too many."""
+        """Handle the request in a thread, unless the concurrency limit is reached."""
         if not self._free.acquire(blocking=False):
             self.shutdown_request(request)
             return
         super().process_request(request, client_address)
 
     def process_request_thread(self, request: Any, client_address: Any) -> None:
-        """Then there is room for the next one."""
+        """Handle the request, then release its slot."""
         try:
             super().process_request_thread(request, client_address)
         finally:
             self._free.release()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A client that went away is its own affair."""
+        """Ignore errors, which usually mean that the client disconnected."""
 
 
 class _Server6(_Server):

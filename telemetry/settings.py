@@ -20,7 +20,7 @@ class TelemetrySettings:
     """Where a component serves metrics, and how it logs."""
 
     listen: Address | None = None
-    """Where metrics and health are served; None: nowhere."""
+    """The listen address for metrics and health; None disables them."""
     log_format: LogFormat = LogFormat.TEXT
     log_level: str = "info"
 
@@ -35,7 +35,7 @@ def add_telemetry_options(parser: argparse.ArgumentParser) -> None:
 
 
 def parsed_telemetry(parser: argparse.ArgumentParser, given: argparse.Namespace) -> TelemetrySettings:
-    """What those options say; ends the process with a sentence where one is wrong."""
+    """The settings from those flags. Exits with a usage error if one is invalid."""
     try:
         return telemetry_settings(vars(given))
     except ValueError as error:
@@ -46,7 +46,7 @@ def telemetry_settings(given: Mapping[str, str | None]) -> TelemetrySettings:
     """Read `listen_metrics`, `log_format` and `log_level`.
 
     Raises:
-        ValueError: One is wrong; the message says what to write.
+        ValueError: A value is invalid.
     """
     listen = given["listen_metrics"]
     return TelemetrySettings(
@@ -57,10 +57,10 @@ def telemetry_settings(given: Mapping[str, str | None]) -> TelemetrySettings:
 
 
 def parse_format(text: str) -> LogFormat:
-    """A log format.
+    """Parse a log format.
 
     Raises:
-        ValueError: It is none.
+        ValueError: The name is unknown.
     """
     try:
         return LogFormat(text.lower())
@@ -69,10 +69,10 @@ def parse_format(text: str) -> LogFormat:
 
 
 def parse_level(text: str) -> str:
-    """A log level.
+    """Parse a log level.
 
     Raises:
-        ValueError: It is none.
+        ValueError: The name is unknown.
     """
     if text.lower() not in LEVELS:
         raise ValueError(f"log level {text!r}: write one of {', '.join(LEVELS)}")

@@ -1,4 +1,4 @@
-"""Which SluiceMQ this is."""
+"""The installed version of SluiceMQ."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from importlib.metadata import PackageNotFoundError, version
 
 
 def installed_version() -> str:
-    """The version that is installed, or `unknown` when it runs from a folder that nobody installed."""
+    """The package version, or `unknown` if the package is not installed."""
     try:
         return version("sluicemq")
     except PackageNotFoundError:

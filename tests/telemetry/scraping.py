@@ -1,4 +1,4 @@
-"""Asking a process of itself, as Prometheus and Kubernetes do."""
+"""Scrapes a process's metrics and health, as Prometheus and Kubernetes do."""
 
 from __future__ import annotations
 

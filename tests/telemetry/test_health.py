@@ -1,4 +1,4 @@
-"""Checks, those that hang or break among them."""
+"""Health checks, including those that hang or raise."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_what_fails_and_since_when() -> None:
 
 
 def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("PATIENCE_SECONDS", "FIRST_PATIENCE_SECONDS"):
+    for name in ("WAIT_SECONDS", "FIRST_WAIT_SECONDS"):
         monkeypatch.setattr(health, name, 0.01)
     clock, may_answer, asked = 0.0, threading.Event(), threading.Semaphore(0)
 
@@ -53,9 +53,9 @@ def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None
     assert first is not None, "nobody knows yet"
     assert asked.acquire(timeout=120)
     clock = 30.0
-    assert hanging() == Failure("there has been no answer for 30 s", 5_000.0)
+    assert hanging() == Failure("no response for 30 s", 5_000.0)
     assert not asked.acquire(blocking=False), "it is not asked a second time meanwhile"
-    monkeypatch.setattr(health, "FIRST_PATIENCE_SECONDS", 120.0)
+    monkeypatch.setattr(health, "FIRST_WAIT_SECONDS", 120.0)
     may_answer.set()
     assert hanging() is None
     assert hanging() is None
@@ -63,7 +63,7 @@ def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_a_last_answer_stands_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "PATIENCE_SECONDS", 0.01)
+    monkeypatch.setattr(health, "WAIT_SECONDS", 0.01)
     clock, may_answer = 0.0, threading.Event()
     may_answer.set()
     found: Failure | None = None
@@ -77,10 +77,10 @@ def test_a_last_answer_stands_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> N
     may_answer.clear()
     clock = health.FRESH_SECONDS + 1
     assert asked() is None, "as it was, since the answer may come any moment"
-    clock += health.SILENCE_SECONDS + 1
+    clock += health.TIMEOUT_SECONDS + 1
     assert asked() is not None
     found = Failure("gone")
-    monkeypatch.setattr(health, "PATIENCE_SECONDS", 120.0)
+    monkeypatch.setattr(health, "WAIT_SECONDS", 120.0)
     may_answer.set()
     assert asked() == Failure("gone")
 

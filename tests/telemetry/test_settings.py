@@ -1,4 +1,4 @@
-"""The settings of a job: command line before environment, and sentences for what is wrong."""
+"""Telemetry settings: precedence and error messages."""
 
 from __future__ import annotations
 
