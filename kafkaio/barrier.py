@@ -28,7 +28,7 @@ _BACKOFF = 0.1  # seconds
 
 
 class LogBarrier(Generic[Item]):
-    """Holds items until the tail has reached the log's end as it was after they came; releases them in order."""
+    """Holds items until the tail reaches end offsets that were read after they arrived; releases them in order."""
 
     def __init__(
         self, kafka: Kafka, topic: str, partitions: int, tail: LogTail, release: Callable[[list[Item]], None]
@@ -49,13 +49,13 @@ class LogBarrier(Generic[Item]):
         self._thread.start()
 
     def enter(self, item: Item) -> None:
-        """Hold an item; it is released together with all that came since the last round began."""
+        """Hold an item; it is released with all others that arrived since the last query began."""
         self._next.append(item)
         if not self._asking:
             self._ask()
 
     def stop(self) -> None:
-        """End the thread; what is still held is not released any more."""
+        """Stop the thread. Held items are never released."""
         self._stopping.set()
         self._queries.put(False)
         self._thread.join()

@@ -15,8 +15,8 @@ from typing import Any
 
 log = logging.getLogger(__name__)
 
-AGAIN_SECONDS = 60.0
-"""So long after a line what says the same is not said again, whichever client says it."""
+SUPPRESS_SECONDS = 60.0
+"""Identical lines from any client are suppressed for this long."""
 
 _THREAD = re.compile(r"^\[thrd:[^]]*\]: ")
 _FAILURE = re.compile(
@@ -27,49 +27,49 @@ _CONNECT = re.compile(r"^Connect to \S+ failed: ")
 
 
 class KafkaLog:
-    """Stands where librdkafka wants a logger; any thread may call it, and all clients of the process share it."""
+    """A thread-safe logger for librdkafka, shared by all clients of the process."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        """Args: `clock` tells seconds."""
+        """Args: `clock` returns monotonic seconds."""
         self._clock = clock
-        self._said: dict[str, float] = {}
+        self._logged_at: dict[str, float] = {}
         self._lock = threading.Lock()
 
     def log(self, level: int, _form: str, facility: str, client: str, text: str) -> None:
-        """Say it, unless that was said a moment ago.
+        """Log a line, unless it was logged recently.
 
         Args:
-            level: As Python's logging has it.
-            _form: How the others are to be put together.
-            facility: What it is about, such as `FAIL`: a broker is not to be reached.
-            client: The name of the client.
-            text: What it says.
+            level: A Python logging level.
+            _form: The format string, which is ignored.
+            facility: librdkafka's category, such as `FAIL` for an unreachable broker.
+            client: The client's name.
+            text: The message.
         """
         text = _THREAD.sub("", text)
         if facility == "ERROR" and text.endswith("brokers are down"):
-            return  # that each of them fails has been said
+            return  # each broker's failure is already logged
         if facility == "FAIL" and (failed := _FAILURE.match(text)):
-            level = logging.WARNING  # nothing is lost by it
+            level = logging.WARNING  # the client retries, so no data is lost
             cause = _CONNECT.sub("", _CIRCUMSTANCES.sub("", failed["cause"]))
-            line = f"Kafka at {failed['broker']} cannot be used: {cause}; it is tried again until it answers"
+            line = f"Kafka at {failed['broker']} cannot be used: {cause}; retrying"
         elif facility == "REQTMOUT" and (failed := _FAILURE.match(text)):
             level, line = logging.WARNING, f"Requests to Kafka at {failed['broker']} timed out; retrying"
         else:
-            line = f"Kafka's client {client}: {text}"
+            line = f"Kafka client {client}: {text}"
         if self._is_new(line):
             log.log(level, "%s", line)
 
     def _is_new(self, line: str) -> bool:
         now = self._clock()
         with self._lock:
-            if now - self._said.get(line, -AGAIN_SECONDS) < AGAIN_SECONDS:
+            if now - self._logged_at.get(line, -SUPPRESS_SECONDS) < SUPPRESS_SECONDS:
                 return False
-            self._said = {one: at for one, at in self._said.items() if now - at < AGAIN_SECONDS}
-            self._said[line] = now
+            self._logged_at = {one: at for one, at in self._logged_at.items() if now - at < SUPPRESS_SECONDS}
+            self._logged_at[line] = now
             return True
 
 
 LOGGED: dict[str, Any] = {"logger": KafkaLog(), "log_level": 6}
-"""For the configuration of a client that is polled all the time."""
+"""Settings for a client that is polled regularly."""
 QUIET: dict[str, str | int | float | bool] = {"log_level": 2}
-"""For that of any other: only what ends the client is written, to standard error."""
+"""Settings for other clients: only fatal errors are written, to standard error."""

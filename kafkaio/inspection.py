@@ -10,7 +10,7 @@ from kafkaio.offsets import Partition
 from kafkaio.topic_admin import TopicAdmin
 
 RETRY_SECONDS = 15.0
-"""Outlasts the election after a broker is lost, but no more: somebody waits at a screen."""
+"""Outlasts the election after a broker is lost, but is short enough for interactive use."""
 
 
 @dataclass(frozen=True)

@@ -11,26 +11,26 @@ from kafkaio.connection import Kafka
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 
-_SECONDS_TO_ANSWER = 4.0
+_TIMEOUT_SECONDS = 4.0
 _ONE_RECORD = {"fetch.message.max.bytes": 65_536, "queued.max.messages.kbytes": 256}
 
 
 class LogLag:
-    """Asks Kafka about one topic; its methods block, and are for one thread at a time."""
+    """Lag queries for one topic. Methods block and are not thread-safe."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
-        """Nothing is asked yet; `kafka` is the bootstrap servers."""
+        """The first query connects."""
         self.topic = topic
-        self._offsets = Offsets(kafka, timeout=_SECONDS_TO_ANSWER)
-        self._ranges = RangeReader(kafka, timeout=_SECONDS_TO_ANSWER, overrides=_ONE_RECORD)
+        self._offsets = Offsets(kafka, timeout=_TIMEOUT_SECONDS)
+        self._ranges = RangeReader(kafka, timeout=_TIMEOUT_SECONDS, overrides=_ONE_RECORD)
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Disconnect."""
         self._offsets.close()
         self._ranges.close()
 
     def partitions(self) -> int:
-        """How many there are.
+        """The topic's partition count.
 
         Raises:
             KafkaException: Kafka does not answer, or has no such topic.
@@ -38,7 +38,7 @@ class LogLag:
         return self._offsets.partition_count(self.topic)
 
     def ends(self, partitions: int) -> dict[int, int]:
-        """By partition, where the next record will stand.
+        """The end offset of each partition.
 
         Raises:
             KafkaException: Kafka does not answer.
@@ -46,14 +46,14 @@ class LogLag:
         return self._offsets.ends(self.topic, partitions)
 
     def oldest_missing(self, positions: Mapping[int, int | None], before_ms: int) -> int | None:
-        """The time, ms since 1970, of the oldest record from before a time that is not behind somebody's positions.
+        """The timestamp (ms since 1970) of the oldest unread record.
 
         Args:
-            positions: By partition, the next offset; None: nothing is done.
-            before_ms: What is newer than this does not count.
+            positions: By partition, the next offset; None if nothing has been read.
+            before_ms: Only older records count.
 
         Returns:
-            None where there is none.
+            None if there is no such record.
 
         Raises:
             KafkaException: Kafka does not answer.

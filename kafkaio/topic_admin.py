@@ -65,7 +65,7 @@ class TopicAdmin:
     """A connection that retries on another broker when one fails. Every method may raise KafkaIOError."""
 
     def __init__(self, kafka: Kafka, connect_seconds: float) -> None:
-        """Connect within so many seconds; the caller closes it."""
+        """Connect with a timeout in seconds; the caller closes it."""
         self.connection = resolve(kafka)
         self._client: KafkaAdminClient | None = None
         self._timeout = min(connect_seconds, self.connection.timeout_ms / 1_000)

@@ -87,7 +87,7 @@ class Probing:
 
     @property
     def waiting_for(self) -> float | None:
-        """Seconds for which the oldest probe has waited for its answer; None: none waits. Any thread may ask."""
+        """The age of the oldest unanswered probe in seconds, or None. Any thread may read it."""
         since = self._view.waiting_since
         return None if since is None else self._loop.time() - since
 

@@ -32,13 +32,13 @@ class RouterView:
         self._written: dict[int, int] = {}  # source partition -> offset of the newest probe there
         self._routed: dict[int, int] = {}  # source partition -> offset of the newest probe that was answered
         self.latencies: deque[float] = deque(maxlen=_LATENCIES)
-        """Seconds from each completed probe's sending to its last answer, oldest first."""
+        """The round-trip times of completed probes in seconds, oldest first."""
         self.generation: int | None = None
-        """The one that answered last."""
+        """The generation that last completed a probe."""
         self.completed = 0
         """How many probes a generation has answered in full."""
         self.waiting_since: float | None = None
-        """When the oldest probe was sent that is not answered in full."""
+        """When the oldest incomplete probe was sent."""
 
     @property
     def outstanding(self) -> int:
@@ -52,7 +52,7 @@ class RouterView:
 
     @property
     def backlog(self) -> int | None:
-        """Records before the newest probes that are not proven to be routed; None while that is not known."""
+        """Records before the newest probes that are not confirmed as routed; None if unknown."""
         if len(self._routed) < len(self._sources):
             return None
         return sum(max(0, self._written.get(source, 0) - self._routed[source]) for source in self._sources)

@@ -16,7 +16,7 @@ from coordinator.sessions.effects import Effect, Reply, Store, Subscribe, Unsubs
 
 SUCCESS, NO_SUBSCRIPTION_EXISTED = 0x00, 0x11
 IMPLEMENTATION_SPECIFIC, FILTER_INVALID = 0x83, 0x8F
-"""Reason codes, as SUBACK and UNSUBACK have them."""
+"""SUBACK and UNSUBACK reason codes."""
 
 
 def reply(event: CommandGiven, outcome: str, reasons: tuple[int, ...] = ()) -> Reply:
@@ -49,7 +49,7 @@ def changed(
 
 
 def _refusal(filter: str, kind: str) -> int | None:
-    """Why a session without a connection can't have a subscription; None when it can."""
+    """The reason to reject a subscription for an offline session, or None."""
     if is_exclusive(filter):  # only a connected client can claim it
         return FILTER_INVALID
     if is_group(filter) and kind == APPLICATION_KIND:  # its node must check the topic and join the group

@@ -29,7 +29,7 @@ class PlainEffects:
         self._writer.connect([topics.subscriptions])
 
     def write(self, effects: Iterable[Effect]) -> None:
-        """Write those of the effects that are plain, and wait until they are durable.
+        """Write the non-transactional effects, and wait until they are durable.
 
         Raises:
             KafkaException, KafkaNotReadyError: Kafka did not acknowledge them in time.
@@ -61,5 +61,5 @@ class PlainEffects:
 
 
 def _log_rejection(error: KafkaError | None, _: Message) -> None:
-    if error is not None:  # Kafka will never take it, so another try would not help
+    if error is not None:  # a permanent rejection, so do not retry
         log.warning("Kafka rejected a record that ends a session: %s", error)

@@ -44,7 +44,7 @@ class Removals:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When `due` may have something to do; None for never."""
+        """The earliest time to call `due`; None if nothing is scheduled."""
         return self._heap[0][0] if self._heap else None
 
     def due(self, now_ms: int) -> Iterator[RemoveTopic | StoreRemoval]:

@@ -79,7 +79,7 @@ class StoredWills:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When `due` may have something; None for never."""
+        """The earliest time to call `due`; None if nothing is scheduled."""
         return self._due[0][0] if self._due else None
 
     def due(self, now_ms: int, most: int, most_bytes: int) -> Iterator[PublishWill | Store]:

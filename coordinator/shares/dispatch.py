@@ -87,14 +87,16 @@ Write = Deliver | Park | Unpark | Mark
 
 def receiver(members: Sequence[Member], nodes: Nodes = None) -> Member | None:
     """The online member that gets the parked messages; a persistent one if the group has any."""
-    lasting = [member for member in members if _is_lasting(member)]
-    candidates = [member for member in lasting or members if member.is_online]
-    return next((member for member in candidates if _is_here(member, nodes)), next(iter(candidates), None))
+    persistent = [member for member in members if _can_queue(member)]
+    candidates = [member for member in persistent or members if member.is_online]
+    return next(
+        (member for member in candidates if _is_reachable(member, nodes)), next(iter(candidates), None)
+    )
 
 
 def is_abandoned(members: Sequence[Member]) -> bool:
     """Whether no member can ever receive the parked messages."""
-    return not any(member.is_online or _is_lasting(member) for member in members)
+    return not any(member.is_online or _can_queue(member) for member in members)
 
 
 def portions_of(parked: Iterable[tuple[int, SharedMessage]]) -> list[list[tuple[int, SharedMessage]]]:
@@ -126,7 +128,7 @@ class Dispatch:
     """The number of invalid records."""
     pending: list[SharedMessage] = field(default_factory=list)
     """Taken, and not planned or not committed yet."""
-    _choosing: dict[str, Strategy] = field(default_factory=dict)
+    _group_strategies: dict[str, Strategy] = field(default_factory=dict)
     _before: tuple[int, frozenset[str]] | None = None
 
     def take(self, offset: int, value: bytes | None, headers: RecordHeaders) -> None:
@@ -165,7 +167,7 @@ class Dispatch:
             if delivery is not None and not (delivery.is_into_session and message.group in self.parked):
                 self._number()
                 writes.append(delivery)
-            elif message.qos and any(map(_is_lasting, members)):
+            elif message.qos and any(map(_can_queue, members)):
                 if message.group not in self.parked:
                     self.parked.add(message.group)
                     writes.append(Mark(message.group, True))
@@ -223,24 +225,24 @@ class Dispatch:
 
     def _choose(self, message: SharedMessage, members: Sequence[Member], nodes: Nodes) -> Member | None:
         online = [member for member in members if member.is_online]
-        here = [member for member in online if _is_here(member, nodes)]
-        if not here:
+        candidates = [member for member in online if _is_reachable(member, nodes)]
+        if not candidates:
             # A persistent member on an unreachable node gets it after reconnecting.
-            lasting = [member for member in members if message.qos and _is_lasting(member)]
-            here = [member for member in lasting if member.is_online] if lasting else online
-        if not here:
-            self._choosing.pop(message.group, None)
+            persistent = [member for member in members if message.qos and _can_queue(member)]
+            candidates = [member for member in persistent if member.is_online] if persistent else online
+        if not candidates:
+            self._group_strategies.pop(message.group, None)
             return None
-        strategy = self._choosing.get(message.group)
+        strategy = self._group_strategies.get(message.group)
         if strategy is None:
-            strategy = self._choosing[message.group] = self.strategies.of(message.group)
-        return strategy.choose(message.origin, here)
+            strategy = self._group_strategies[message.group] = self.strategies.of(message.group)
+        return strategy.choose(message.origin, candidates)
 
 
-def _is_lasting(member: Member) -> bool:
+def _can_queue(member: Member) -> bool:
     """Whether messages can be queued for a member."""
     return member.is_persistent and member.qos > 0
 
 
-def _is_here(member: Member, nodes: Nodes) -> bool:
+def _is_reachable(member: Member, nodes: Nodes) -> bool:
     return nodes is None or member.node in nodes

@@ -46,4 +46,4 @@ class DispatchedPartition:
             elif value is not None:
                 self.dispatch.state = shared_record.decode_state(value)
         except RecordError as error:
-            log.warning("state of shares %d:%s is skipped: %s", self.number, message.offset(), error)
+            log.warning("Skipping dispatcher state record %d:%s: %s", self.number, message.offset(), error)

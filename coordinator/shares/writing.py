@@ -15,7 +15,7 @@ from kafkaio.transactions import Transaction
 def write_records(
     transaction: Transaction, topics: KafkaTopics, partition: DispatchedPartition, writes: Iterable[Write]
 ) -> None:
-    """Write what was decided for a partition, and the state that it leaves."""
+    """Write a partition's decisions and its resulting state."""
     number = partition.number
     for write in writes:
         if isinstance(write, Deliver):

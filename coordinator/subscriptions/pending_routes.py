@@ -51,7 +51,7 @@ class PendingRoutes:
 
         Args:
             partition: Of `tbmq.client.subscriptions`.
-            offset: There. A subscription that makes two routes adds both at its offset.
+            offset: The subscription's offset, which all its routes share.
             filter: Without share prefix.
             node: The target: a node id, or a client id.
             kind: As in contracts.route_table.

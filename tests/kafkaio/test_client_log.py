@@ -1,4 +1,4 @@
-"""What Kafka's client says, as one line that a human understands."""
+"""librdkafka's log lines are simplified and deduplicated."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from kafkaio.client_log import AGAIN_SECONDS, LOGGED, QUIET, KafkaLog
+from kafkaio.client_log import LOGGED, QUIET, SUPPRESS_SECONDS, KafkaLog
 
 THREAD = "[thrd:k1:9092/bootstrap]: "
 REFUSED = "Connect to ipv4#10.0.0.7:9092 failed: Connection refused (after 3ms in state CONNECT)"
@@ -20,13 +20,13 @@ Lines = Callable[[], list[str]]
 
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Lines:
-    """Tells what has been logged."""
+    """Returns the logged lines."""
     caplog.set_level(logging.INFO, "kafkaio.client_log")
     return lambda: [record.getMessage() for record in caplog.records]
 
 
 class Clock:
-    """Tells what it is set to."""
+    """A manual clock."""
 
     def __init__(self) -> None:
         self.now = 1_000.0
@@ -36,7 +36,7 @@ class Clock:
 
 
 class Heard(KafkaLog):
-    """Counts what it hears."""
+    """Counts log calls."""
 
     count = 0
 
@@ -75,13 +75,13 @@ def said(log: KafkaLog, text: str, facility: str = "FAIL", level: int = logging.
 )
 def test_a_broker_that_cannot_be_reached_is_named_with_the_cause(text: str, told: str, lines: Lines) -> None:
     said(KafkaLog(), text)
-    assert lines() == [f"{told}; it is tried again until it answers"]
+    assert lines() == [f"{told}; retrying"]
 
 
 def test_what_was_said_is_said_again_only_after_a_while(lines: Lines) -> None:
     clock = Clock()
     log = KafkaLog(clock)
-    first = "Kafka at k1:9092 cannot be used: Connection refused; it is tried again until it answers"
+    first = "Kafka at k1:9092 cannot be used: Connection refused; retrying"
     other = first.replace("k1", "k2")
     for _ in range(3):
         said(log, f"{THREAD}k1:9092/bootstrap: {REFUSED}")
@@ -89,7 +89,7 @@ def test_what_was_said_is_said_again_only_after_a_while(lines: Lines) -> None:
     assert lines() == [first]
     said(log, f"{THREAD}k2:9092/bootstrap: {REFUSED}")
     assert lines() == [first, other]
-    clock.now += AGAIN_SECONDS - 1
+    clock.now += SUPPRESS_SECONDS - 1
     said(log, f"{THREAD}k1:9092/bootstrap: {REFUSED}")
     assert lines() == [first, other]
     clock.now += 1
@@ -104,8 +104,8 @@ def test_anything_else_is_said_as_it_is(lines: Lines, caplog: pytest.LogCaptureF
     said(log, "[thrd:main]: Application maximum poll interval exceeded", "MAXPOLL", logging.WARNING)
     said(log, "odd", "FAIL")
     assert lines() == [
-        "Kafka's client rdkafka#producer-1: Application maximum poll interval exceeded",
-        "Kafka's client rdkafka#producer-1: odd",
+        "Kafka client rdkafka#producer-1: Application maximum poll interval exceeded",
+        "Kafka client rdkafka#producer-1: odd",
     ]
     assert [record.levelno for record in caplog.records] == [logging.WARNING, logging.ERROR]
 
@@ -113,7 +113,7 @@ def test_anything_else_is_said_as_it_is(lines: Lines, caplog: pytest.LogCaptureF
 def test_clients_of_a_kafka_that_is_away_say_one_line_and_write_nothing(
     lines: Lines, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    with socket.socket() as taken:  # bound and not listening: whoever connects is refused
+    with socket.socket() as taken:  # bound but not listening, so connections are refused
         taken.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         away = {"bootstrap.servers": address, "group.id": "g"}
@@ -126,9 +126,7 @@ def test_clients_of_a_kafka_that_is_away_say_one_line_and_write_nothing(
             quiet.poll(0.05)
         for one in told:
             one.close()
-    assert lines() == [
-        f"Kafka at {address} cannot be used: Connection refused; it is tried again until it answers"
-    ]
+    assert lines() == [f"Kafka at {address} cannot be used: Connection refused; retrying"]
     assert "|rdkafka#" not in capfd.readouterr().err
 
 

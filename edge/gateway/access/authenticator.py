@@ -89,7 +89,9 @@ class Authenticator:
             self._entry.accept(connection, event)
             return
         if len(self._pending) >= self._entry.most_at_a_time:
-            self._refuse(connection, attempt, ReasonCode.SERVER_UNAVAILABLE, "too many others wait")
+            self._refuse(
+                connection, attempt, ReasonCode.SERVER_UNAVAILABLE, "too many pending authentications"
+            )
             return
         self._arrivals.setdefault(connection.client_id, []).append(connection)
         task = asyncio.get_running_loop().create_task(self._authenticate(connection, event, attempt))
@@ -132,7 +134,7 @@ class Authenticator:
             async with asyncio.timeout(self._entry.timeout):
                 answer = await self._answer(connection, event.packet, attempt)
         except TimeoutError:
-            answer = Failure("it was not judged in time", is_temporary=True)
+            answer = Failure("authentication timed out", is_temporary=True)
         if isinstance(answer, Success):
             await self._wait_for_earlier(connection)
         if answer is None or self._is_blocked(connection, attempt):
@@ -165,7 +167,7 @@ class Authenticator:
         answer = await self.enhanced.begin(connection, method, data, attempt)
         if answer is None:
             self._refuse(
-                connection, attempt, ReasonCode.BAD_AUTHENTICATION_METHOD, "no provider knows its method"
+                connection, attempt, ReasonCode.BAD_AUTHENTICATION_METHOD, "unsupported authentication method"
             )  # [MQTT-4.12.0-1]
         elif isinstance(answer, Proven):
             connection.authentication_data = answer.data

@@ -92,13 +92,13 @@ class EnhancedAuthentication:
         """The previous identity applies until this has finished."""
         method = connection.core.authentication_method
         conversation = self._chain.converse(method or "", attempt, identity.proven_name)
-        answer: Proven | Failure = Failure("no provider knows its method")
+        answer: Proven | Failure = Failure("unsupported authentication method")
         try:
             async with asyncio.timeout(self._timeout):
                 if conversation is not None:
                     answer = await self._converse(connection, conversation, data)
         except TimeoutError:
-            answer = Failure("the client did not go on")
+            answer = Failure("the client did not continue the exchange")
         if isinstance(answer, Failure):
             is_over = ReasonCode.SERVER_BUSY if answer.is_temporary else ReasonCode.NOT_AUTHORIZED
             self._admitted.end(connection, is_over)  # [MQTT-4.12.1-2]

@@ -96,7 +96,7 @@ class Watching:
         self._known: dict[Group, int] = {}
         self._is_unavailable = False
         self._timer: asyncio.TimerHandle | None = None
-        self._look: asyncio.Task[None] | None = None
+        self._poll_task: asyncio.Task[None] | None = None
         self._is_stopped = False
         self._loop = asyncio.get_running_loop()
 
@@ -107,15 +107,15 @@ class Watching:
             DatabaseUnavailableError: The database does not answer.
         """
         self._take(await to_daemon_thread(partial(self._ask, {}, set(), [])), set(), set())
-        self._timer = self._loop.call_later(self._period, self._look_soon)
+        self._timer = self._loop.call_later(self._period, self._schedule_poll)
 
     async def stop(self) -> None:
         """Stop polling."""
         self._is_stopped = True
         if self._timer is not None:
             self._timer.cancel()
-        if self._look is not None:
-            await asyncio.gather(self._look, return_exceptions=True)
+        if self._poll_task is not None:
+            await asyncio.gather(self._poll_task, return_exceptions=True)
 
     async def look(self) -> None:
         """Poll once."""
@@ -137,16 +137,16 @@ class Watching:
         self._is_unavailable = False
         self._take(found, ids, {connection for connection, _ in present})
 
-    def _look_soon(self) -> None:
-        self._look = self._loop.create_task(self.look())
-        self._look.add_done_callback(self._looked)
+    def _schedule_poll(self) -> None:
+        self._poll_task = self._loop.create_task(self.look())
+        self._poll_task.add_done_callback(self._poll_finished)
 
-    def _looked(self, look: asyncio.Task[None]) -> None:
+    def _poll_finished(self, look: asyncio.Task[None]) -> None:
         if not look.cancelled() and (error := look.exception()) is not None:
             log.error("Polling the identity database failed", exc_info=error)
             self._admitted.needs_recheck = True
         if not self._is_stopped:
-            self._timer = self._loop.call_later(self._period, self._look_soon)
+            self._timer = self._loop.call_later(self._period, self._schedule_poll)
 
     def _ask(
         self, known: Mapping[Group, int], ids: Iterable[int], present: Sequence[tuple[Connection, Identity]]

@@ -56,7 +56,7 @@ class ClientState:
         self.user_name: str | None = None
         """As in its CONNECT."""
         self.keep_alive = 0
-        """The same, in seconds."""
+        """From its CONNECT, in seconds."""
         self.client_type: str | None = None
         """DEVICE or APPLICATION, from its credentials; None without authentication."""
         self.permissions: Permissions | None = None

@@ -49,7 +49,7 @@ _STALL_TIMEOUT = 5.0  # seconds that a full backlog may stall before its QoS 0 p
 _DECODED_AT_ONCE = 16 << 10  # bytes of filters before other clients run; `flush` schedules the rest (I10)
 _READ_WHILE_SLOW = 65_536
 """Bytes that a client may send while its write buffer is full, because the responses accumulate."""
-_FAREWELL = 5.0  # seconds for a client to read the last output and close its side
+_CLOSE_TIMEOUT = 5.0  # seconds for a client to read the last output and close its side
 
 
 class Connection(ClientState, asyncio.Protocol):
@@ -302,7 +302,7 @@ class Connection(ClientState, asyncio.Protocol):
         if self._has_left or self._is_held_back or not transport.can_write_eof():
             transport.close()
             if transport.get_write_buffer_size():
-                self._loop.call_later(_FAREWELL, transport.abort)
+                self._loop.call_later(_CLOSE_TIMEOUT, transport.abort)
             return
         self.resume_reading()
         self._lingers = True
@@ -313,7 +313,7 @@ class Connection(ClientState, asyncio.Protocol):
             return
         if self._timer:
             self._timer.cancel()
-        self._timer = self._loop.call_later(_FAREWELL, transport.abort)
+        self._timer = self._loop.call_later(_CLOSE_TIMEOUT, transport.abort)
 
     def disconnect(self, reason: ReasonCode) -> None:
         """End the connection from our side."""

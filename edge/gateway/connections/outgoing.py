@@ -1,4 +1,4 @@
-"""From a message's record in Kafka to what the MQTT core sends."""
+"""Converts a Kafka record to a message for the MQTT core."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ class ConnectionRates:
         """Count a connection."""
         self._all.spend(now)
 
-    def may_come(self, host: str, now: float) -> bool:
+    def admit(self, host: str, now: float) -> bool:
         """Count a connection from an address, unless that exceeds its limit."""
         if self._of_address is None:
             return True

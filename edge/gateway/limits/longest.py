@@ -1,4 +1,4 @@
-"""How long sessions may outlive their connections. Pure."""
+"""Limits on the session expiry interval. Pure."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Longest:
     """For MQTT 3.x."""
 
     def of_connect(self, packet: Connect) -> int:
-        """How long the session that a CONNECT asks for may outlive its connection."""
+        """The session expiry granted to a CONNECT."""
         if packet.version is ProtocolVersion.V5:
             return min(packet.properties.session_expiry_interval or 0, self.named)
         return 0 if packet.clean_start else self.unnamed

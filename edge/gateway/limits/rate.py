@@ -29,16 +29,16 @@ class Window:
 
 
 def parse_windows(text: str) -> tuple[Window, ...]:
-    """Read `count:seconds,count:seconds`; nothing for an empty text.
+    """Parse `count:seconds,count:seconds`; an empty string has no windows.
 
     Raises:
-        ValueError: It is not of this form.
+        ValueError: It is malformed.
     """
     windows = []
     for part in filter(None, (part.strip() for part in text.split(","))):
         found = _FORM.fullmatch(part)
         if found is None or not all(int(number) for number in found.groups()):
-            raise ValueError(f"{part!r} is no rate: write count:seconds, such as 10:1,300:60")
+            raise ValueError(f"{part!r} is not a valid rate: write count:seconds, such as 10:1,300:60")
         windows.append(Window(int(found[1]), int(found[2])))
     return tuple(windows)
 

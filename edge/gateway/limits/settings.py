@@ -49,11 +49,11 @@ class LimitSettings(LimitSection):
 
     @property
     def connection_rates(self) -> ConnectionRates | None:
-        """New connections that are accepted; None: any number."""
+        """The limits on new connections; None if there are none."""
         all_together, of_address = parse_windows(self.connection_rate), parse_windows(self.address_rate)
         return ConnectionRates(all_together, of_address) if all_together or of_address else None
 
     @property
     def longest_sessions(self) -> Longest:
-        """How long sessions may outlive their connections."""
+        """The maximum session expiries."""
         return Longest(self.max_session_expiry or NEVER, self.session_ttl or NEVER)

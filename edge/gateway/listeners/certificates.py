@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class CertificateFiles:
-    """Where a listener's certificates are."""
+    """The paths of a listener's certificates."""
 
     certificate: Path
     """The certificate and its intermediates."""
@@ -30,7 +30,7 @@ class CertificateFiles:
     key_password: SecretStr | None = None
     client_auth: ClientAuth = ClientAuth.OFF
     client_authorities: Path | None = None
-    """The authorities of client certificates."""
+    """The CA certificates for verifying clients."""
 
     @property
     def paths(self) -> list[Path]:
@@ -47,13 +47,13 @@ class Certificates:
     def __init__(self, listener: str, files: CertificateFiles) -> None:
         self._listener = listener
         self._files = files
-        self._seen = self._look()
+        self._seen = self._fingerprint()
         self.context = _read(listener, files)
         """For new connections."""
 
     def reload(self) -> bool:
         """Reload the files, log the outcome, and return whether they are in use."""
-        self._seen = self._look()
+        self._seen = self._fingerprint()
         try:
             self.context = _read(self._listener, self._files)
         except CertificateFilesError as error:
@@ -64,9 +64,9 @@ class Certificates:
 
     def reload_if_changed(self) -> bool:
         """Reload the files if they have changed since the last attempt."""
-        return self._look() != self._seen and self.reload()
+        return self._fingerprint() != self._seen and self.reload()
 
-    def _look(self) -> list[tuple[int, ...] | None]:
+    def _fingerprint(self) -> list[tuple[int, ...] | None]:
         """A fingerprint of the files' state."""
         return [_state(path) for path in self._files.paths]
 
@@ -82,7 +82,7 @@ def _state(path: Path) -> tuple[int, ...] | None:
 def _read(listener: str, files: CertificateFiles) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.options |= ssl.OP_NO_RENEGOTIATION  # costs the client nothing, and us a handshake
+    context.options |= ssl.OP_NO_RENEGOTIATION  # a client could force expensive handshakes
     _check(listener, "certificate", files.certificate, b"CERTIFICATE-----")
     key = files.key or files.certificate
     _check(listener, "private key", key, b"PRIVATE KEY-----")
@@ -94,21 +94,21 @@ def _read(listener: str, files: CertificateFiles) -> ssl.SSLContext:
         "give a key that belongs to the certificate, and its password if it has one",
     )
     if files.client_auth is not ClientAuth.OFF:
-        _demand_certificates(listener, context, files)
+        _request_client_certificates(listener, context, files)
     return context
 
 
-def _demand_certificates(listener: str, context: ssl.SSLContext, files: CertificateFiles) -> None:
+def _request_client_certificates(listener: str, context: ssl.SSLContext, files: CertificateFiles) -> None:
     """Request client certificates."""
     authorities = files.client_authorities
     if authorities is None:
         raise CertificateFilesError(
-            f"The {listener} listener is to check clients' certificates: name the file of their authorities."
+            f"The {listener} listener verifies client certificates but has no CA: set its client CA file."
         )
-    _check(listener, "clients' authorities", authorities, b"CERTIFICATE-----")
+    _check(listener, "client CA file", authorities, b"CERTIFICATE-----")
     _try(
         lambda: context.load_verify_locations(authorities),
-        f"The {listener} listener cannot use the clients' authorities {authorities}",
+        f"The {listener} listener cannot use the client CA file {authorities}",
         "give certificates in PEM",
     )
     is_optional = files.client_auth is ClientAuth.OPTIONAL
@@ -125,10 +125,10 @@ def _check(listener: str, what: str, path: Path, mark: bytes) -> None:
         content = path.read_bytes()
     except OSError as error:
         raise CertificateFilesError(
-            f"{start} cannot be read ({error.strerror}): name a file that can."
+            f"{start} cannot be read ({error.strerror}): check the path and permissions."
         ) from error
     if mark not in content:
-        raise CertificateFilesError(f"{start} is none in PEM: name a file that has one.")
+        raise CertificateFilesError(f"{start} has no matching PEM block: use a PEM file that contains one.")
 
 
 def _try(load: Callable[[], None], failure: str, advice: str) -> None:

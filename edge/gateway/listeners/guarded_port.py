@@ -23,14 +23,14 @@ from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
-_FAREWELL = 5.0  # seconds for a client to complete the TLS shutdown
-_ACCEPTED_AT_ONCE = 100  # per loop iteration
-_NOT_HERE = (
+_SHUTDOWN_TIMEOUT = 5.0  # seconds for a client to complete the TLS shutdown
+_MAX_ACCEPTS = 100  # per loop iteration
+_UNAVAILABLE_ADDRESS = (
     errno.EAFNOSUPPORT,
     errno.EADDRNOTAVAIL,
 )  # the host name has an IPv6 address that this machine lacks
-_SHORTEST = 0.01  # seconds; the minimum, so that accepts are batched
-_BREATH = 1.0  # seconds until the next try when the process has no descriptor left
+_MIN_PAUSE = 0.01  # seconds; the minimum, so that accepts are batched
+_ERROR_PAUSE = 1.0  # seconds until the next try when the process has no descriptor left
 
 
 @dataclass(frozen=True)
@@ -63,32 +63,32 @@ class GuardedPort:
         self._counters = counters
         self._loop = asyncio.get_running_loop()
         self._sockets: list[socket.socket] = []
-        self._passing: set[asyncio.Task[None]] = set()
-        self._there: set[Connection] = set()
+        self._checking: set[asyncio.Task[None]] = set()
+        self._connections: set[Connection] = set()
         self._resuming: asyncio.TimerHandle | None = None
 
     @property
     def connections(self) -> int:
         """The open sockets, including those being checked."""
-        return len(self._there)
+        return len(self._connections)
 
     async def open(self, host: str, port: int, backlog: int) -> tuple[str, int]:
         """Listen, and return the first bound address. Raises `OSError`."""
-        flags, lacking = socket.AI_PASSIVE, OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
+        flags, last_error = socket.AI_PASSIVE, OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
         found = await self._loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
         for family, address in dict.fromkeys((info[0], info[4]) for info in found):
             try:
                 opened = socket.create_server(address, family=family, backlog=backlog)
             except OSError as error:
-                if error.errno not in _NOT_HERE:
+                if error.errno not in _UNAVAILABLE_ADDRESS:
                     self.close()
                     raise
-                lacking = error
+                last_error = error
             else:
                 opened.setblocking(False)
                 self._sockets.append(opened)
         if not self._sockets:
-            raise lacking
+            raise last_error
         self._listen()
         name: tuple[str, int] = self._sockets[0].getsockname()[:2]
         return name
@@ -101,7 +101,7 @@ class GuardedPort:
         for opened in self._sockets:
             opened.close()
         self._sockets.clear()
-        for task in self._passing:
+        for task in self._checking:
             task.cancel()
 
     def _listen(self) -> None:
@@ -121,9 +121,9 @@ class GuardedPort:
 
     def _accept(self, opened: socket.socket) -> None:
         rates, now = self._guards.rates, self._loop.time()
-        for _ in range(_ACCEPTED_AT_ONCE):
+        for _ in range(_MAX_ACCEPTS):
             if rates is not None and (wait := rates.wait(now)):
-                self._pause(max(wait, _SHORTEST))
+                self._pause(max(wait, _MIN_PAUSE))
                 return
             try:
                 client, address = opened.accept()
@@ -131,57 +131,57 @@ class GuardedPort:
                 return
             except OSError as error:  # out of descriptors or memory; an immediate retry would spin
                 log.warning("cannot accept connections: %s", error.strerror)
-                self._pause(_BREATH)
+                self._pause(_ERROR_PAUSE)
                 return
             if rates is not None:
                 rates.accepted(now)
-            self._greet(client, address)
+            self._admit(client, address)
 
-    def _greet(self, client: socket.socket, address: object) -> None:
+    def _admit(self, client: socket.socket, address: object) -> None:
         maximum = self._guards.max_connections
-        if maximum and len(self._there) >= maximum:
+        if maximum and len(self._connections) >= maximum:
             self._counters.connections_over_limit += 1
             log.info("Rejected a connection from %s: the limit of %d is reached", address, maximum)
             client.close()
             return
-        if not self._guards.is_proxied and not self._may_come(address):
+        if not self._guards.is_proxied and not self._is_within_rate(address):
             client.close()
             return
         client.setblocking(False)
         connection, shell = self._shell()  # now, because this starts its CONNECT timeout
-        self._there.add(connection)
-        connection.left = self._there.discard
-        task = self._loop.create_task(self._pass(client, address, connection, shell))
-        self._passing.add(task)
-        task.add_done_callback(self._passing.discard)
+        self._connections.add(connection)
+        connection.left = self._connections.discard
+        task = self._loop.create_task(self._run_checks(client, address, connection, shell))
+        self._checking.add(task)
+        task.add_done_callback(self._checking.discard)
 
-    async def _pass(
+    async def _run_checks(
         self, client: socket.socket, address: object, connection: Connection, shell: asyncio.Protocol
     ) -> None:
-        is_through = False
+        has_passed = False
         try:
             deadline = self._loop.time() + self._guards.handshake_timeout
             if self._guards.is_proxied:
                 async with asyncio.timeout_at(deadline):
                     connection.origin = await self._read_origin(client)
-                if not self._may_come(connection.origin or address):
+                if not self._is_within_rate(connection.origin or address):
                     return
             await self._hand_over(client, shell, deadline)
-            is_through = True
+            has_passed = True
         except (OSError, ProxyHeaderError) as error:  # a TimeoutError, and what TLS raises, is an OSError
             self._counters.failed_handshakes += 1
-            log.info("closed a connection from %s before MQTT: %s", address, str(error) or "it took too long")
+            log.info("closed a connection from %s before MQTT: %s", address, str(error) or "timed out")
         finally:
-            if not is_through:
+            if not has_passed:
                 client.close()
-                self._there.discard(connection)
+                self._connections.discard(connection)
 
-    def _may_come(self, address: object) -> bool:
+    def _is_within_rate(self, address: object) -> bool:
         """Whether an address is within its rate; a rejection is counted."""
         rates = self._guards.rates
         if rates is None or not isinstance(address, tuple):
             return True
-        if rates.may_come(str(address[0]), self._loop.time()):
+        if rates.admit(str(address[0]), self._loop.time()):
             return True
         self._counters.connections_over_rate += 1
         log.info("Rejected a connection from %s: its connection rate is exceeded", address[0])
@@ -192,7 +192,7 @@ class GuardedPort:
         while not header.is_complete:
             data = await self._loop.sock_recv(client, header.wanted)
             if not data:
-                raise ConnectionResetError("it ended within its PROXY header")
+                raise ConnectionResetError("the client disconnected during the PROXY header")
             header.receive(data)
         return header.origin
 
@@ -206,9 +206,9 @@ class GuardedPort:
             client,
             ssl=certificates.context,
             ssl_handshake_timeout=max(deadline - self._loop.time(), 0.001),
-            ssl_shutdown_timeout=_FAREWELL,
+            ssl_shutdown_timeout=_SHUTDOWN_TIMEOUT,
         )
         if (
             transport.get_extra_info("ssl_object") is None
         ):  # the loops don't raise for a client that just left
-            raise ConnectionResetError("it ended within its handshake")
+            raise ConnectionResetError("the client disconnected during the TLS handshake")

@@ -21,7 +21,7 @@ class Listeners:
     """Opens and closes the ports, and calls `connection` for each accepted socket.
 
     Raises:
-        CertificateFilesError: A listener with TLS has no certificate that it could use.
+        CertificateFilesError: A TLS listener has no usable certificate.
     """
 
     def __init__(
@@ -40,13 +40,13 @@ class Listeners:
         # Twice a packet, so that a slightly oversize one gets the MQTT reason code 0x95.
         self._maximum_message_size = 2 * max_packet_size
         self.tcp: tuple[str, int] = (config.host, config.port)
-        """Where MQTT over TCP is accepted, if it is."""
+        """The TCP listener's address, if it is enabled."""
         self.websocket: tuple[str, int] | None = None
-        """Where MQTT over WebSocket is accepted, if it is."""
+        """The WebSocket listener's address."""
         self.tls: tuple[str, int] | None = None
-        """The same over TLS."""
+        """The TLS listener's address."""
         self.wss: tuple[str, int] | None = None
-        """The same over WebSocket over TLS."""
+        """The secure WebSocket listener's address."""
         certificates = config.load_certificates()
         self._certificates = list(certificates.values())
         self._rates = rates
@@ -86,12 +86,12 @@ class Listeners:
             )
             where["wss"] = _address_fields(self.wss) | {"path": WEBSOCKET_PATH}
         if self._certificates and config.certificates_interval:
-            self._look_soon()
+            self._schedule_reload()
         return where
 
     @property
     def addresses(self) -> dict[str, str]:
-        """Where clients are accepted, by the kind of listener."""
+        """The bound addresses, by listener type."""
         found = {"tcp": self.tcp if self._config.tcp_enabled else None, "tls": self.tls}
         found |= {"ws": self.websocket, "wss": self.wss}
         return {kind: f"{where[0]}:{where[1]}" for kind, where in found.items() if where is not None}
@@ -113,14 +113,14 @@ class Listeners:
         for each in self._certificates:
             each.reload()
 
-    def _look_soon(self) -> None:
+    def _schedule_reload(self) -> None:
         loop = asyncio.get_running_loop()
-        self._watch = loop.call_later(self._config.certificates_interval, self._look)
+        self._watch = loop.call_later(self._config.certificates_interval, self._reload_changed)
 
-    def _look(self) -> None:
+    def _reload_changed(self) -> None:
         for each in self._certificates:
             each.reload_if_changed()
-        self._look_soon()
+        self._schedule_reload()
 
     def _guards(
         self, own_proxied: bool | None, maximum: int, certificates: Certificates | None = None

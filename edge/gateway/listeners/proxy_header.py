@@ -44,43 +44,43 @@ class ProxyHeader:
 
     def receive(self, data: bytes) -> None:
         """Take between one and `wanted` bytes. Raises `ProxyHeaderError`."""
-        begun = self._data
-        begun += data
-        if begun.startswith(_START[: len(begun)]):
-            self._read_line(begun)
-        elif begun.startswith(_SIGNATURE[: len(begun)]):
-            self._read_binary(begun)
+        buffer = self._data
+        buffer += data
+        if buffer.startswith(_START[: len(buffer)]):
+            self._read_line(buffer)
+        elif buffer.startswith(_SIGNATURE[: len(buffer)]):
+            self._read_binary(buffer)
         else:
-            raise ProxyHeaderError("it starts with no header of the PROXY protocol")
+            raise ProxyHeaderError("the connection does not start with a PROXY header")
 
-    def _read_line(self, begun: bytearray) -> None:
+    def _read_line(self, buffer: bytearray) -> None:
         """Version 1: a line of text."""
-        if begun.endswith(b"\r\n"):
-            self.origin = _line_origin(bytes(begun))
+        if buffer.endswith(b"\r\n"):
+            self.origin = _line_origin(bytes(buffer))
             self.is_complete, self.wanted = True, 0
-        elif b"\n" in begun or b"\r" in begun[:-1]:
-            raise ProxyHeaderError("its line does not end with CR and LF")
+        elif b"\n" in buffer or b"\r" in buffer[:-1]:
+            raise ProxyHeaderError("the PROXY line does not end with CRLF")
         else:
-            self.wanted = max(_SHORTEST - len(begun), 1 if begun.endswith(b"\r") else 2)
-            if len(begun) + self.wanted > _LONGEST_LINE:
-                raise ProxyHeaderError(f"its line has more than {_LONGEST_LINE} bytes")
+            self.wanted = max(_SHORTEST - len(buffer), 1 if buffer.endswith(b"\r") else 2)
+            if len(buffer) + self.wanted > _LONGEST_LINE:
+                raise ProxyHeaderError(f"the PROXY line exceeds {_LONGEST_LINE} bytes")
 
-    def _read_binary(self, begun: bytearray) -> None:
+    def _read_binary(self, buffer: bytearray) -> None:
         """Version 2: a fixed part, the addresses, and extensions, which are skipped."""
-        if len(begun) < _HEAD:
-            self.wanted = _HEAD - len(begun)
+        if len(buffer) < _HEAD:
+            self.wanted = _HEAD - len(buffer)
             return
-        version_and_command, kind, length = struct.unpack("!BBH", begun[len(_SIGNATURE) : _HEAD])
+        version_and_command, kind, length = struct.unpack("!BBH", buffer[len(_SIGNATURE) : _HEAD])
         version, command = divmod(version_and_command, 16)
         if version != 2 or command > _PROXY:
-            raise ProxyHeaderError(f"its version and command are 0x{version_and_command:02x}")
+            raise ProxyHeaderError(f"unsupported PROXY version or command 0x{version_and_command:02x}")
         if command == _PROXY:
             _check(kind, length)
-        if len(begun) < _HEAD + length:
-            self.wanted = min(_HEAD + length - len(begun), _PIECE)
+        if len(buffer) < _HEAD + length:
+            self.wanted = min(_HEAD + length - len(buffer), _PIECE)
             return
         if command == _PROXY:
-            self.origin = _binary_origin(kind, bytes(begun[_HEAD : _HEAD + length]))
+            self.origin = _binary_origin(kind, bytes(buffer[_HEAD : _HEAD + length]))
         self.is_complete, self.wanted = True, 0
 
 
@@ -92,24 +92,24 @@ def _line_origin(line: bytes) -> tuple[str, int] | None:
     if words[:2] == ["PROXY", "UNKNOWN"]:
         return None
     if len(words) != 6 or words[1] not in ("TCP4", "TCP6"):
-        raise ProxyHeaderError("its line is not PROXY, TCP4 or TCP6 or UNKNOWN, two addresses and two ports")
+        raise ProxyHeaderError("the PROXY line needs UNKNOWN, or TCP4 or TCP6 with two addresses and ports")
     read: type[IPv4Address] | type[IPv6Address] = IPv4Address if words[1] == "TCP4" else IPv6Address
     try:
         source, _ = (str(read(word)) for word in words[2:4])
     except AddressValueError as error:
-        raise ProxyHeaderError(f"its line has an address that is none of {words[1]}") from error
+        raise ProxyHeaderError(f"the PROXY line has an invalid {words[1]} address") from error
     if "%" in words[2] + words[3]:
-        raise ProxyHeaderError("its line has an address with a zone")
+        raise ProxyHeaderError("the PROXY line has an address with a zone")
     if not all(_PORT.fullmatch(word) and int(word) <= 65_535 for word in words[4:]):
-        raise ProxyHeaderError("its line has a port that is none")
+        raise ProxyHeaderError("the PROXY line has an invalid port")
     return source, int(words[4])
 
 
 def _check(kind: int, length: int) -> None:
     if kind not in _LENGTHS:
-        raise ProxyHeaderError(f"its family and transport are 0x{kind:02x}")
+        raise ProxyHeaderError(f"unsupported PROXY family or transport 0x{kind:02x}")
     if length < _LENGTHS[kind]:
-        raise ProxyHeaderError(f"its {length} bytes are too few for two addresses")
+        raise ProxyHeaderError(f"the PROXY header's {length} bytes are too few for two addresses")
 
 
 def _binary_origin(kind: int, addresses: bytes) -> tuple[str, int] | None:

@@ -20,10 +20,10 @@ from websockets.typing import Subprotocol
 
 from edge.gateway.connections.connection import Connection
 
-_FAREWELL = 5.0  # seconds for a client to complete the closing handshake
+_CLOSE_TIMEOUT = 5.0  # seconds for a client to complete the closing handshake
 _REQUEST_BYTES = 16_384  # of an upgrade request; browsers with full cookie jars stay below
 _FRAME_BYTES = (
-    65_536  # of a frame to a client: many allow no large ones, and packets may span frames [MQTT-6.0.0-2]
+    65_536  # per outbound frame: many clients reject large ones, and packets may span frames [MQTT-6.0.0-2]
 )
 _SUB_PROTOCOLS = (Subprotocol("mqtt"), Subprotocol("mqttv3.1"))
 """In order of preference; clients older than MQTT 3.1.1 know only the second."""
@@ -75,12 +75,12 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             self._shut_down()
         elif websocket.state is State.CONNECTING:
             self._requested += len(data)
-            self._shake_hands(events)
+            self._handshake(events)
         else:
             self._take_frames(cast("list[Frame]", events))
 
     def eof_received(self) -> None:
-        """The client sends no more; the socket closes itself."""
+        """The client has closed its side; asyncio then closes the socket."""
         self._is_closing = True
         self._connection.eof_received()
 
@@ -134,16 +134,16 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         return False
 
     def abort(self) -> None:
-        """End it now."""
+        """Close without flushing."""
         self._is_closing = True
         self._socket.abort()
 
     def is_closing(self) -> bool:
-        """Whether nothing more is sent."""
+        """Whether the transport is closing or closed."""
         return self._is_closing or self._socket.is_closing()
 
     def is_reading(self) -> bool:
-        """Whether what the client sends is read."""
+        """Whether reading is not paused."""
         return self._socket.is_reading()
 
     def pause_reading(self) -> None:
@@ -173,9 +173,9 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         assert self._transport is not None  # noqa: S101 - asyncio calls connection_made first
         return self._transport
 
-    def _shake_hands(self, events: Sequence[Event]) -> None:
+    def _handshake(self, events: Sequence[Event]) -> None:
         websocket = self._websocket
-        if websocket.eof_sent:  # no HTTP, or frames before our answer, which clients must wait for
+        if websocket.eof_sent:  # not HTTP, or frames sent before the handshake response
             self._end()
         elif events:
             response = self._answer(cast(Request, events[0]))
@@ -186,14 +186,16 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
                 self._refuse(response)
         elif self._requested > _REQUEST_BYTES:
             status = HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
-            self._refuse(websocket.reject(status, f"An upgrade has at most {_REQUEST_BYTES} bytes.\n"))
+            self._refuse(websocket.reject(status, f"The upgrade request exceeds {_REQUEST_BYTES} bytes.\n"))
 
     def _answer(self, request: Request) -> Response:
         if request.path.partition("?")[0] != self._path:
             return self._websocket.reject(HTTPStatus.NOT_FOUND, f"MQTT is at {self._path}.\n")
-        if not all(value.isascii() for name, value in request.headers.raw_items() if _is_of_upgrade(name)):
-            # The library quotes them, and fails to.
-            return self._websocket.reject(HTTPStatus.BAD_REQUEST, "The headers of an upgrade are ASCII.\n")
+        if not all(
+            value.isascii() for name, value in request.headers.raw_items() if _is_upgrade_header(name)
+        ):
+            # The library raises an exception when it quotes such a value.
+            return self._websocket.reject(HTTPStatus.BAD_REQUEST, "Upgrade headers must be ASCII.\n")
         return self._websocket.accept(request)
 
     def _refuse(self, response: Response) -> None:
@@ -203,7 +205,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
         self._end()
 
     def _take_frames(self, frames: Sequence[Frame]) -> None:
-        """Pass on what frames carry: packets may span them, and share one [MQTT-6.0.0-2]."""
+        """Pass on the frames' payloads. Packets need not align with frames [MQTT-6.0.0-2]."""
         websocket = self._websocket
         received: list[bytes] = []
         is_text = False
@@ -255,10 +257,10 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             else:  # closing with unread data would reset the connection and lose our output
                 socket.write_eof()
         if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(_FAREWELL, socket.abort)
+            self._timer = asyncio.get_running_loop().call_later(_CLOSE_TIMEOUT, socket.abort)
 
 
-def _is_of_upgrade(header: str) -> bool:
+def _is_upgrade_header(header: str) -> bool:
     header = header.lower()
     return header in ("connection", "upgrade", "origin") or header.startswith("sec-websocket-")
 

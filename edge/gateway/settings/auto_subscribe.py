@@ -90,7 +90,7 @@ def subscriptions_for(
             yield wanted
         else:
             log.warning(
-                "client %r (user %r) is not subscribed to %s: that would not stay within a level",
+                "client %r (user %r) is not subscribed to %s: a placeholder's value is not a valid topic level",
                 client_id[:80],
                 (user_name or "")[:80],
                 rule.filter,

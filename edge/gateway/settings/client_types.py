@@ -8,11 +8,13 @@ from dataclasses import dataclass
 from contracts.kafka_topics import is_plain_client_id
 from contracts.session_event import APPLICATION, DEVICE
 
-NOT_KEPT = "nothing is kept for this APPLICATION while it is away: its session ends with its connection"
+NOT_KEPT = (
+    "no messages are queued for this APPLICATION while it is offline: its session ends with its connection"
+)
 """The warning for an APPLICATION with a clean session."""
 NO_TOPIC = (
-    "nothing is kept for this APPLICATION while it is away: its client id has more than letters and digits, "
-    "or more than 100 of them, and TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION is off"
+    "no messages are queued for this APPLICATION while it is offline: its client id is not 1 to 100 "
+    "letters and digits, and TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION is off"
 )
 """The warning for an APPLICATION that cannot have a Kafka topic."""
 
@@ -21,7 +23,7 @@ _ANY = re.compile(".*", re.DOTALL)
 
 @dataclass(frozen=True)
 class ClientTypes:
-    """The rule."""
+    """The rule that determines a client's type."""
 
     applications: re.Pattern[str] | None = None
     """Matches the whole client id of each APPLICATION; None: there are none."""

@@ -33,7 +33,7 @@ class GatewayConfig(
             re.compile(expression or "")
         except re.error as error:
             raise ValueError(
-                f"{expression!r} is no regular expression ({error}): write one, such as app-.*"
+                f"{expression!r} is not a regular expression ({error}): use a pattern such as app-.*"
             ) from None
         return expression or None
 

@@ -1,4 +1,4 @@
-"""The settings of what MQTT leaves to the server."""
+"""Validated settings for the behaviour that MQTT leaves to the server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class MqttSettings(MqttSection):
     @classmethod
     def _response_information_is_a_topics_start(cls, text: str | None) -> str | None:
         if text and any(character in text for character in "+#\0"):
-            raise ValueError(f"{text!r} can start no topic: leave out +, # and U+0000")
+            raise ValueError(f"{text!r} is not a valid topic prefix: remove +, # and U+0000")
         return text or None
 
     @field_validator("denied_filters")

@@ -33,12 +33,12 @@ class Subscription:
     retain_as_published: bool = False
     """Keep the RETAIN flag as published."""
     subscription_id: int | None = None
-    """MQTT 5 identifier to send along."""
+    """The MQTT 5 Subscription Identifier."""
     floors: tuple[int, ...] = ()
     """The highest known offset of each partition of `tbmq.msg.all` when the client subscribed. Messages up to there
     predate the subscription."""
     by_administrator: bool = False
-    """Whether an administrator made it, whatever the client's rules."""
+    """Whether an administrator created it, which exempts it from authorization rules."""
 
     def is_newer_than(self, partition: int, offset: int) -> bool:
         """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
@@ -119,7 +119,7 @@ class LocalSubscriptions(Generic[Subscriber]):
         return found
 
     def counting(self, subscriber: Subscriber, topic: str | None, filter: str) -> Mapping[str, Subscription]:
-        """A subscriber's subscriptions by which it gets a message, by filter.
+        """A subscriber's subscriptions that match a message, by filter.
 
         Args:
             subscriber: The recipient.

@@ -26,11 +26,11 @@ def test_whose_an_address_is(host: str, origin: str) -> None:
 
 def test_each_address_has_its_own_rate() -> None:
     rates = ConnectionRates([], [Window(2, 60)])
-    assert [rates.may_come("2001:db8::1", 0.0), rates.may_come("2001:db8::ffff", 0.0)] == [True, True]
-    assert not rates.may_come("2001:db8::2", 0.0)
-    assert rates.may_come("2001:db8:0:1::2", 0.0)
-    assert not rates.may_come("2001:db8::2", 29.0)  # refused ones count for nothing …
-    assert rates.may_come("2001:db8::2", 30.1)  # … so it may come when it could have
+    assert [rates.admit("2001:db8::1", 0.0), rates.admit("2001:db8::ffff", 0.0)] == [True, True]
+    assert not rates.admit("2001:db8::2", 0.0)
+    assert rates.admit("2001:db8:0:1::2", 0.0)
+    assert not rates.admit("2001:db8::2", 29.0)  # refused ones count for nothing …
+    assert rates.admit("2001:db8::2", 30.1)  # … so it may come when it could have
     assert rates.wait(0.0) == 0.0
 
 
@@ -39,4 +39,4 @@ def test_all_together() -> None:
     assert rates.wait(0.0) == 0.0
     rates.accepted(0.0)
     assert rates.wait(0.5) == pytest.approx(1.5, abs=1e-5)
-    assert rates.may_come("192.0.2.7", 0.0)
+    assert rates.admit("192.0.2.7", 0.0)

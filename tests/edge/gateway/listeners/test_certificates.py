@@ -68,10 +68,10 @@ def test_what_cannot_be_used_says_which_file_and_what_to_do(authority: Authority
         (CertificateFiles(locked.certificate, locked.key), locked.key, "password"),
         (CertificateFiles(locked.certificate, locked.key, SecretStr("wrong")), locked.key, "password"),
         (CertificateFiles(locked.certificate, locked.key, SecretStr("x" * 2_000)), locked.key, "password"),
-        (demanding, "authorities", "name"),
-        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, missing), "authorities", missing),
-        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, junk), "authorities", junk),
-        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, broken), "authorities", broken),
+        (demanding, "client CA file", "set its"),
+        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, missing), "client CA file", missing),
+        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, junk), "client CA file", junk),
+        (CertificateFiles(own.certificate, own.key, None, ClientAuth.OPTIONAL, broken), "client CA file", broken),
     ):  # fmt: skip
         with pytest.raises(CertificateFilesError) as raised:
             Certificates("TLS", files)

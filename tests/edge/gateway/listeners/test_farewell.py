@@ -49,7 +49,7 @@ async def test_who_says_goodbye_is_not_waited_for() -> None:
 
 
 async def test_who_never_closes_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("edge.gateway.connections.connection._FAREWELL", 0.01)
+    monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.01)
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
         writer.write(CONNECT + BAD)

@@ -43,7 +43,7 @@ def test_ids_that_are_no_topic(
 @pytest.mark.parametrize(
     ("setting", "value", "said"),
     [
-        ("application_clients", "app(", "is no regular expression"),
+        ("application_clients", "app(", "is not a regular expression"),
         ("application_topic_properties", "retention.ms=5", "write name:value"),
         ("application_replay_rate", -1, "greater than or equal to 0"),
     ],

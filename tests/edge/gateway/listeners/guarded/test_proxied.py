@@ -175,7 +175,7 @@ async def test_without_descriptors_it_waits(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """It says so once a try, and accepts who has come meanwhile when there are some again."""
-    monkeypatch.setattr(guarded_port, "_BREATH", 0.1)
+    monkeypatch.setattr(guarded_port, "_ERROR_PAUSE", 0.1)
     async with open_listeners(tcp_max_connections=10) as (doorman, listeners):
         client = socket.socket()
         allowed = resource.getrlimit(resource.RLIMIT_NOFILE)

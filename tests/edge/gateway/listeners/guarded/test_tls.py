@@ -117,7 +117,7 @@ async def test_who_does_not_read_is_slow_and_its_end_is_not_waited_for(
     authority: Authority, settings: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Back-pressure reaches through TLS; and who takes nothing any more is closed all the same."""
-    monkeypatch.setattr("edge.gateway.connections.connection._FAREWELL", 0.2)
+    monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.2)
     async with (
         open_listeners(**settings) as (doorman, listeners),
         tls_client(listeners.tls, client_context(authority)) as client,
