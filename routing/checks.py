@@ -45,8 +45,8 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         if supervisor.chronicle.state == STANDBY:
             return _standby_failure(supervisor)
         failure = watchdog.routing
-        is_lasting = failure is not None and time.time() - (failure.since or 0.0) >= REPORT_SECONDS
-        return watchdog.stalled or (failure if is_lasting else None)
+        is_sustained = failure is not None and time.time() - (failure.since or 0.0) >= REPORT_SECONDS
+        return watchdog.stalled or (failure if is_sustained else None)
 
     def targets() -> Failure | None:
         if supervisor.chronicle.state == STANDBY or not (paused := sorted(supervisor.plan.generation.paused)):

@@ -33,7 +33,7 @@ class Chronicle:
     last_rollover_ms: int | None = None
     """How long the last one took, from the first marker until the former generation had ended."""
     restarts: int = 0
-    """Of the query, other than by rollovers."""
+    """Query restarts, excluding rollovers."""
     last_failure: str | None = None
     routed: Mapping[int, int] = field(default_factory=dict)
     """By partition of `tbmq.msg.all`: all before this offset is routed."""
@@ -65,7 +65,7 @@ class Chronicle:
         self.changed.set()
 
     def rollover_began(self) -> None:
-        """The next generation is to take over."""
+        """Record the start of a rollover."""
         self._rollover_began_at = time.monotonic()
         self.enter(ROLLING_OVER)
 
@@ -75,7 +75,7 @@ class Chronicle:
         self.last_failure = why
 
     def rollover_ended(self, routed: Mapping[int, int] | None) -> None:
-        """It has, beginning at these offsets; None: it could not."""
+        """Record the end of a rollover: the successor's start offsets, or None if it was postponed."""
         if routed is None:
             self.postponed_rollovers += 1
         else:
@@ -86,13 +86,13 @@ class Chronicle:
         self.enter(RUNNING)
 
     def query_ended(self, why: str) -> None:
-        """The query is to be started again."""
+        """Record a query failure that leads to a restart."""
         self.restarts += 1
         self.last_failure = why
         self.enter(RESTARTING)
 
     def progressed(self, progress: Any, topic: str) -> None:
-        """Take in how far a query has come by its own account, which Spark gives when a batch ends."""
+        """Record the end offsets from Spark's progress report for the last batch."""
         try:
             ends = json.loads(progress.sources[0].endOffset)[topic]
             self.routed = {int(partition): int(offset) for partition, offset in ends.items()}

@@ -33,7 +33,7 @@ CAUTIOUS_TICKS = 1_200
 @dataclass
 class _Peer:
     heartbeat: Heartbeat
-    patience: int
+    timeout_ticks: int
     silence: int = 0
 
 
@@ -47,7 +47,7 @@ class Election:
         self._peers: dict[str, _Peer] = {}
         self._ticks, self._steady_ticks = 0, STEADY_TICKS
         self._contest_ticks = self._cautious_until = 0
-        self._patience = SILENT_TICKS
+        self._timeout_ticks = SILENT_TICKS
         self._is_unfit = False
         self.ticked_at: float | None = None
         self.is_contested = is_contested
@@ -95,8 +95,8 @@ class Election:
             return
         known = self._peers.get(heartbeat.boot)
         # A grace period shrinks gradually: a single heartbeat may be an old one that was held up.
-        patience = max(self._patience, known.patience - SILENT_TICKS if known else 0)
-        self._peers = self._peers | {heartbeat.boot: _Peer(heartbeat, patience)}  # other threads iterate
+        timeout_ticks = max(self._timeout_ticks, known.timeout_ticks - SILENT_TICKS if known else 0)
+        self._peers = self._peers | {heartbeat.boot: _Peer(heartbeat, timeout_ticks)}  # other threads iterate
         self.has_met_peer = True
 
     def _tick(self, now: float) -> None:
@@ -107,17 +107,17 @@ class Election:
         self._is_unfit = (self.is_failing or self.is_stuck) and self._steady_ticks >= STEADY_TICKS
         for peer in self._peers.values():
             peer.silence += 1
-            peer.patience = GRACE_TICKS if is_late else peer.patience
-        self._peers = {boot: peer for boot, peer in self._peers.items() if peer.silence < peer.patience}
+            peer.timeout_ticks = GRACE_TICKS if is_late else peer.timeout_ticks
+        self._peers = {boot: peer for boot, peer in self._peers.items() if peer.silence < peer.timeout_ticks}
 
     def _note_contest(self) -> None:
         states = {self.heartbeat().state, *(peer.heartbeat.state for peer in self._peers.values())}
         self._contest_ticks = self._contest_ticks + 1 if {STARTING, ROUTING} <= states else 0
         if self._contest_ticks == 3:  # an ordinary change of roles can look like one for a tick or two
-            self._patience = min(GRACE_TICKS, 2 * self._patience)
+            self._timeout_ticks = min(GRACE_TICKS, 2 * self._timeout_ticks)
             self._cautious_until = self._ticks + CAUTIOUS_TICKS
         elif self._ticks >= self._cautious_until:
-            self._patience = SILENT_TICKS
+            self._timeout_ticks = SILENT_TICKS
 
     def _decide(self, offset: int) -> None:
         own = self.heartbeat()

@@ -3,19 +3,19 @@
 RoutingError
 ├── RouteTableError     the subscription table cannot be read from Kafka
 │   ├── LogTruncatedError  a log ends before an offset that was read from it
-│   └── PastTableError  what the table was at a moment can't be told any more
-├── MomentError         a place in a log was not said, or is not there
-├── ChangeError         a change to the table, for a what-if, is none
-├── ReplayError         a replay's options don't fit together, or not what it began with
+│   └── PastTableError  compaction may have left a past table incomplete
+├── MomentError         a log position is malformed or out of range
+├── ChangeError         a what-if change is invalid
+├── ReplayError         a replay's options conflict with each other or with its checkpoint
 ├── CheckpointError     the stored position is damaged or does not match Kafka
 ├── QueryError          a query stalled or became obsolete; the supervisor replaces it
-├── RouterFailedError   the query failed again and again
-└── HooksError          the hooks' configuration, or a hook, is wrong; names the file and what to change
+├── RouterFailedError   the query failed repeatedly
+└── HooksError          a hook or its configuration is invalid
 """
 
 
 class RoutingError(Exception):
-    """The router cannot go on; the message is one sentence that says what to change."""
+    """The base class. Messages state the failure, then the remedy."""
 
 
 class RouteTableError(RoutingError):
@@ -27,19 +27,19 @@ class LogTruncatedError(RouteTableError):
 
 
 class PastTableError(RouteTableError):
-    """Compaction may have removed what the table was at that moment."""
+    """Compaction may have left a past table incomplete."""
 
 
 class MomentError(RoutingError, ValueError):
-    """A place in a log that is none."""
+    """A log position is malformed or out of range."""
 
 
 class ChangeError(RoutingError, ValueError):
-    """A change to the subscription table that is none."""
+    """A what-if change to the subscription table is invalid."""
 
 
 class ReplayError(RoutingError):
-    """A replay that can't be done as it was asked for."""
+    """A replay cannot run with the given options."""
 
 
 class CheckpointError(RoutingError):
@@ -51,8 +51,8 @@ class QueryError(RoutingError):
 
 
 class RouterFailedError(RoutingError):
-    """The query failed again and again; what Spark said last is part of the message."""
+    """The query failed repeatedly; the message includes Spark's last error."""
 
 
 class HooksError(RoutingError):
-    """The hooks' configuration, or a hook, cannot be used; the sentence names it and says what to change."""
+    """A hook or its configuration is invalid; the message gives its location."""

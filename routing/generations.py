@@ -1,23 +1,20 @@
-"""Generations of the router: which one is in charge, and where it began. What makes a rollover without a pause safe.
+"""Router generations, and why a rollover without a pause is safe.
 
-A real-time batch sees the route table as of its start, and between two batches is a pause of up to a second. So batches
-are long, and what takes their place is a *generation*: a query with a checkpoint of its own, started with a newer table
-while the one before it still runs.
+A real-time batch sees the route table as of its start, and Spark pauses for up to a second between batches. So batches
+are long, and the table is refreshed by a new *generation*: a query with its own checkpoint, started while its
+predecessor still runs.
 
-1. Generation n runs. A marker, which is a probe, goes through each source partition to each node, to each partition of
-   the persisted log and to each application's Kafka topic (passage.py).
-2. All answers have come: in each of these, all that n makes of what stands before its marker is written, in order. The
-   markers' offsets are S. (Kafka keeps the order within one partition, and one task writes all of one source partition;
-   so an answer proves all that comes before it there.)
+1. Generation n runs. Markers go through each source partition to every target topic (passage.py).
+2. All markers are answered, so n has written everything before their offsets, S. (One task handles each source
+   partition, and Kafka preserves order within a partition.)
 3. S is stored in Kafka as the *position* (router_log.py). After a crash, any router continues from there.
-4. n+1 starts from S. Both run. What n+1 repeats, consumers drop, for they have taken a higher offset of the same source
-   partition and filter; what n repeats after n+1 likewise.
-5. n+1 answers a second marker from each source partition: it has caught up. n is stopped, in mid-batch; what it still
-   would have written, n+1 writes.
+4. n+1 starts from S, and both run. Consumers drop the duplicates from either, because they track the highest offset
+   for each source partition and filter.
+5. n+1 answers a second marker from each source partition, so it has caught up. n is stopped in mid-batch.
 
-Nothing is lost: before S, n has written all; from S on, n+1 writes all. Nothing comes out of order: for one source
-partition and filter, n+1 writes in order from S, and what n writes before S stands in the log already. Nothing comes
-twice: see 4. A pending route that n does not know is carried in-band as long as n answers probes.
+No loss: n wrote everything before S, and n+1 writes everything from S. No reordering: for each source partition and
+filter, n+1 writes in order from S, and the earlier records are already in the log. No duplicates: see step 4. A pending
+route that n does not know is carried in-band as long as n answers probes.
 
 If n+1 fails before step 5, n continues, and a later rollover starts n+2 from a new proof by n.
 

@@ -1,8 +1,8 @@
-"""The router job: the one place where the parts of `routing` meet.
+"""The router's entry point and composition root.
 
 Run it with spark-submit, or as `python -m routing.job`; spark-defaults.conf has the settings that it needs. It reads
-`tbmq.msg.all`, joins each message against the subscription table, writes routed records, and goes on whatever single
-Kafka topic or record is in its way. One router is active and any others stand by; SIGTERM hands over and exits.
+`tbmq.msg.all`, joins each message against the subscription table and writes routed records. No single bad record or
+target topic stops it. One router is active and any others stand by; SIGTERM hands over and exits.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ SHORTEST_GENERATION_BATCH_SECONDS = 120
 
 @dataclass(frozen=True)
 class Settings:
-    """What the command line says."""
+    """The parsed command line."""
 
     kafka: Kafka
     checkpoint: str | None
@@ -78,12 +78,12 @@ class Settings:
 
     @property
     def rollover_seconds(self) -> float | None:
-        """After what time the next generation takes over; None if none ever does."""
+        """The lifetime of a generation; None without seamless rollovers."""
         return self.batch_seconds if (self.trigger, self.rollover) == ("realtime", "seamless") else None
 
     @property
     def real_time_seconds(self) -> int:
-        """How long Spark is to make a batch."""
+        """The batch duration of Spark's real-time trigger."""
         if self.rollover_seconds is None:
             return self.batch_seconds
         return max(self.batch_seconds * BATCHES_PER_GENERATION, SHORTEST_GENERATION_BATCH_SECONDS)
@@ -107,28 +107,28 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "--trigger",
         choices=("realtime", "microbatch", "available-now"),
         default="realtime",
-        help="realtime: milliseconds; microbatch: less CPU; available-now: what is there, then end",
+        help="realtime: lowest latency; microbatch: less CPU; available-now: route the backlog and exit",
     )
     parser.add_argument(
         "--batch-seconds",
         type=int,
         default=60,
         metavar="N",
-        help="length of a real-time batch: how often the table is read anew, and how much is replayed after a crash",
+        help="length of a real-time batch: how often the table is reloaded, and how much is replayed after a crash",
     )
-    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="of all Kafka topics")
+    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="prefix of all Kafka topics")
     parser.add_argument(
         "--snapshot-dir",
         type=Path,
         default=default_snapshot_dir(),
         metavar="DIR",
-        help="where this host keeps copies of the subscription table",
+        help="local directory for snapshots of the subscription table",
     )
     parser.add_argument(
         "--rollover",
         choices=("seamless", "pause"),
         default="seamless",
-        help="between real-time batches: overlap them, which needs two task slots for each partition and room for two "
+        help="between real-time batches: overlap them, which needs two task slots per partition and memory for two "
         "tables, or pause for up to a second",
     )
     parser.add_argument(
@@ -137,7 +137,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     add_telemetry_options(parser)
     given = parse_configured(parser, arguments, "router")
     if given.batch_seconds < SHORTEST_BATCH_SECONDS:
-        parser.error(f"--batch-seconds: write a number from {SHORTEST_BATCH_SECONDS} up")
+        parser.error(f"--batch-seconds must be at least {SHORTEST_BATCH_SECONDS}")
     try:
         topics = KafkaTopics(given.topic_prefix)
         if given.router_id:
@@ -159,16 +159,16 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
 
 
 def load_hooks(spark: SparkSession, settings: Settings) -> Hooks | None:
-    """The user's own hooks, checked; None where there are none.
+    """Load and validate the hooks, if any are configured.
 
     Raises:
-        HooksError: Something in them is wrong.
+        HooksError: They are invalid.
     """
     if settings.hooks_file is None:
         return None
     hooks = Hooks.load(spark, settings.hooks_file, settings.topics)
     if hooks.kafka_topics and settings.rollover_seconds is not None:
-        # Markers prove what is written to the broker's own Kafka topics alone (passage.py).
+        # Markers cover only the broker's own Kafka topics (passage.py).
         raise HooksError(
             f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with --rollover pause"
         )
@@ -203,7 +203,7 @@ def start_query(
     checkpoint = plan.checkpoint or Path(
         settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)
     )
-    # As a URI: a cluster's default file system may be another than the one that is mounted here.
+    # A URI, because the cluster's default file system may not be the local one.
     writer = write_records(records, settings.kafka, checkpoint.absolute().as_uri())
     writer = writer.option("kafka.client.id", plan.producer_id)
     match settings.trigger:
@@ -242,7 +242,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks 
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
     supervisor = Supervisor(
         start=lambda plan: start_query(spark, settings, plan, hooks),
-        started=lambda: _say(sys.stdout, STARTED),
+        started=lambda: _write_line(sys.stdout, STARTED),
         kafka=settings.kafka,
         topics=settings.topics,
         snapshot_dir=settings.snapshot_dir,
@@ -251,7 +251,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks 
         scratch=Path(SparkFiles.getRootDirectory()),  # in spark.local.dir; Spark removes it
         election=election,
         heartbeats=heartbeats.running if is_contested else contextlib.nullcontext,
-        role_changed=lambda is_active: _say(sys.stdout, ACTIVE if is_active else STANDING_BY),
+        role_changed=lambda is_active: _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY),
         keep_warm=keep_warm,
     )
     return supervisor
@@ -263,10 +263,10 @@ def join_shapes(shapes: frozenset[Shape]) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the router until it is told to stop, or all that was there is routed (available-now).
+    """Run the router until it is stopped or, with available-now, has routed the backlog.
 
     Returns:
-        0, or 1 with one sentence on standard error.
+        0, or 1 after printing the error on standard error.
     """
     settings = parse_arguments(arguments)
     configure_logs(settings.telemetry.log_format, settings.telemetry.log_level, part="router")
@@ -274,16 +274,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         check_router_access(settings.kafka, settings.topics)
     except KafkaIOError as error:
-        _say(sys.stderr, f"The router has not started: {error}")
+        _write_line(sys.stderr, f"The router has not started: {error}")
         return 1
     spark = SparkSession.builder.appName("sluicemq-router").getOrCreate()
-    # What a query dies of is told by the supervisor, in one line; Spark would tell it many times over, in hundreds.
+    # The supervisor logs a query failure in one line; Spark would repeat it over hundreds.
     spark.sparkContext.setLogLevel("FATAL")
     spark.dataSource.register(MqttRoutes)
     try:
         hooks = load_hooks(spark, settings)
     except HooksError as error:
-        _say(sys.stderr, f"The router has not started: {error}")
+        _write_line(sys.stderr, f"The router has not started: {error}")
         spark.stop()
         return 1
     jvm = Jvm(spark)
@@ -299,16 +299,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if jvm.is_gone:
             raise ConnectionError
     except (RoutingError, KafkaIOError) as error:
-        _say(sys.stderr, f"The router has stopped: {error}")
+        _write_line(sys.stderr, f"The router has stopped: {error}")
         return 1
     except JVM_ERRORS:
-        _say(sys.stderr, "The router has stopped: its Spark JVM is gone; start it again.")
+        _write_line(sys.stderr, "The router has stopped: its Spark JVM is gone; start it again.")
         return 1
     except OSError as error:
         if not error.filename:
             raise
-        _say(
-            sys.stderr, f"The router has not started: {error.filename} can't be listened on: {error.strerror}"
+        _write_line(
+            sys.stderr, f"The router has not started: cannot listen on {error.filename}: {error.strerror}"
         )
         return 1
     finally:
@@ -317,7 +317,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _say(stream: TextIO, line: str) -> None:
+def _write_line(stream: TextIO, line: str) -> None:
     stream.write(line + "\n")
     stream.flush()
 

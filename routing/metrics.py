@@ -41,13 +41,13 @@ class RouterMetrics:
     def __init__(self, chronicle: Chronicle | None = None) -> None:
         registry = self.registry = process_registry("router")
         registry.register(_RoleCollector(chronicle or Chronicle()))
-        self.generation = _gauge(registry, "generation", "Number of the generation in charge.")
+        self.generation = _gauge(registry, "generation", "Number of the current generation.")
         self.generation_began = _gauge(
-            registry, "generation_start_time_seconds", "When that one was started, seconds since 1970."
+            registry, "generation_start_time_seconds", "Start of the current generation, in Unix time."
         )
         self._rollovers = Counter(
             "sluicemq_router_rollovers",
-            "Rollovers to a next generation: done, or deferred (behind, no gateway, or the successor failed).",
+            "Rollovers by outcome: done, or deferred (behind, no gateway, or the successor failed).",
             ["outcome"],
             registry=registry,
         )
@@ -55,33 +55,27 @@ class RouterMetrics:
             self._rollovers.labels(outcome)
         self._rollover_seconds = Histogram(
             "sluicemq_router_rollover_duration_seconds",
-            "From the first marker of a rollover until the next generation runs alone.",
+            "Time from the first marker of a rollover until the next generation runs alone.",
             buckets=_SECONDS,
             registry=registry,
         )
         self._marker_seconds = Histogram(
             "sluicemq_router_marker_latency_seconds",
-            "How long a generation took to prove what it has written, at a rollover.",
+            "Time for a generation's markers to reach every target topic.",
             buckets=_SECONDS,
             registry=registry,
         )
-        self.queries = _counter(
-            registry, "queries", "Queries started: the first, after failures, and by rollovers."
-        )
-        self.failures = _counter(registry, "query_failures", "Queries that ended by an error.")
+        self.queries = _counter(registry, "queries", "Queries started, including restarts and rollovers.")
+        self.failures = _counter(registry, "query_failures", "Failed queries.")
         self.quarantines = _counter(
-            registry, "quarantines", "Kafka topics put in quarantine since they were missing."
+            registry, "quarantines", "Kafka topics quarantined because they were missing."
         )
         self.quarantined = _gauge(
             registry, "quarantined_topics", "Kafka topics that are skipped now: missing or unavailable."
         )
-        self.missing = _gauge(
-            registry, "missing_topics", "Kafka topics that routes lead to, and that are missing."
-        )
+        self.missing = _gauge(registry, "missing_topics", "Target topics that do not exist.")
         self._routes = _gauge(registry, "table_routes", "Rows of the route table when this generation began.")
-        self._shapes = _gauge(
-            registry, "table_shapes", "Shapes of filters in use when this generation began."
-        )
+        self._shapes = _gauge(registry, "table_shapes", "Distinct filter shapes when this generation began.")
         self._version = Gauge(
             "sluicemq_router_table_version",
             "Offset of the subscription log up to which the table was read when this generation began.",
@@ -90,31 +84,31 @@ class RouterMetrics:
         )
 
     def began(self, generation: int) -> None:
-        """A generation is in charge, and its query started."""
+        """Record the start of a generation's query."""
         self.generation.set(generation)
         self.generation_began.set(time.time())
         self.queries.inc()
 
     def surveyed(self, survey: Survey) -> None:
-        """The table as the next plan finds it."""
+        """Record the table's size and version for the next plan."""
         self._routes.set(survey.routes)
         self._shapes.set(len(survey.shapes))
         for partition, version in survey.versions.items():
             self._version.labels(partition).set(version)
 
     def proved(self, seconds: float) -> None:
-        """A generation has proved what it has written."""
+        """Record how long a generation took to answer its markers."""
         self._marker_seconds.observe(seconds)
 
     def rolled_over(self, seconds: float | None) -> None:
-        """A rollover is done; None: it was put off."""
+        """Record a rollover's duration; None if it was deferred."""
         self._rollovers.labels("deferred" if seconds is None else "done").inc()
         if seconds is not None:
             self._rollover_seconds.observe(seconds)
 
 
 def last_progress(query: StreamingQuery | None) -> dict[str, Any] | None:
-    """Of a query; None where there is none, or its JVM is gone, and the job soon too."""
+    """A query's last progress report; None if there is none or the JVM is gone."""
     with contextlib.suppress(Py4JError, ConnectionError, EOFError):
         found: Any = query.lastProgress if query is not None else None
         return found if found is None else dict(found)

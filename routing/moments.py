@@ -1,8 +1,8 @@
-"""Moments: places in a log as people say them, resolved to an offset for each partition.
+"""Parses user-supplied log positions and resolves them to an offset for each partition.
 
-earliest, latest            the ends of what Kafka has
-2026-11-29T10:00:00Z        a time, always with its zone; 1764410400000 is the same, in ms since 1970
-{"0": 120, "1": 95}         the first offset behind it, for each partition
+earliest, latest            the start or end of the retained log
+2026-11-29T10:00:00Z        a time with its zone, or Unix time in milliseconds
+{"0": 120, "1": 95}         the next offset of each partition
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class PartitionedLog(Protocol):
 
 @dataclass(frozen=True)
 class Moment:
-    """One place in a log; exactly one field is set."""
+    """A position in a log; exactly one field is set."""
 
     end: str | None = None
     """`EARLIEST` or `LATEST`."""
@@ -47,11 +47,7 @@ class Moment:
 
     @classmethod
     def parse(cls, text: str) -> Moment:
-        """Read a moment.
-
-        Raises:
-            MomentError: It is none.
-        """
+        """Parse a position; raises `MomentError` if it is malformed."""
         text = text.strip()
         if text in (EARLIEST, LATEST):
             return cls(end=text)
@@ -64,14 +60,14 @@ class Moment:
         except ValueError:
             raise _no_moment(text) from None
         if at.tzinfo is None:
-            raise MomentError(f"{text!r} has no time zone: write Z or an offset such as +01:00 behind it")
+            raise MomentError(f"{text!r} has no time zone: append Z or an offset such as +01:00")
         return cls(at_ms=round(at.timestamp() * 1000))
 
     def resolve(self, log: PartitionedLog) -> dict[int, int]:
-        """The offset of each partition; what Kafka has no more begins where Kafka begins.
+        """The offset of each partition, raised to the log's start if retention has passed it.
 
         Raises:
-            MomentError: Partitions are missing, or an offset is behind the log's end.
+            MomentError: Partitions are missing, or an offset is beyond the log's end.
             RouteTableError: Kafka does not answer.
         """
         numbers = range(log.partitions())
@@ -98,12 +94,12 @@ class Moment:
 
 
 def encode_offsets(offsets: dict[int, int]) -> str:
-    """Offsets as a moment is written."""
+    """Format offsets for `Moment.parse`."""
     return json.dumps({str(partition): offset for partition, offset in offsets.items()})
 
 
 def record_time(at_ms: int | None) -> datetime | None:
-    """A time in ms since 1970 as a table shows it; None where there is none, or none that a calendar has."""
+    """Convert Unix milliseconds to a datetime; None if absent or out of range."""
     if at_ms is None or not 0 <= at_ms <= HIGHEST_AT_MS:
         return None
     return _BEGINNING + timedelta(milliseconds=at_ms)
@@ -121,6 +117,6 @@ def _parse_offsets(text: str) -> tuple[tuple[int, int], ...]:
 
 def _no_moment(text: str) -> MomentError:
     return MomentError(
-        f"{text!r} is no moment: write earliest, latest, a time such as 2026-11-29T10:00:00Z, or an offset for each "
+        f"{text!r} is not a position: use earliest, latest, a time such as 2026-11-29T10:00:00Z, or an offset for each "
         'partition such as {"0": 120, "1": 95}'
     )

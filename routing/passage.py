@@ -1,22 +1,18 @@
-"""Passage: proof, from Kafka alone, of what a generation of the router has written.
+"""The drain barrier: proves, from Kafka alone, how far a router generation has written.
 
-A marker is a probe that the job itself writes. Its answer stands in a node's downlink behind all that the same source
-partition's task wrote there before; other kinds of markers are answered in each partition of the persisted log and of
-the log of shares, and in applications' Kafka topics, in those of several partitions (what applications share) in the
-one that the source partition leads to: no other has anything of it. So when the answers to markers from all source
-partitions stand in the downlinks of all nodes, in all of these logs and in the topics of all applications, all that
-comes before the markers is routed. Gateways see these answers as well, and take those in their downlinks for what they
-are: what this generation knows of the table.
+A marker is a probe written by the driver. Its answer follows everything that the same source partition's task wrote to
+that target partition earlier. Markers are answered in every downlink, in every partition of the persisted and share
+logs, and in every application topic (in a shared one, only in the partition that the source partition maps to). Once
+all answers from all source partitions have arrived, everything before the markers is routed. The answers in downlinks
+also report the generation's table version, like those to any other probe.
 
-No topic may be left out. Kafka's producer keeps the order within a partition only: a record for an application may wait
-there, for a leader or for another attempt, when the answer that was made after it has long come through a downlink. A
-generation that is ended then takes it along, and its successor, which begins at the markers, never writes it. So
-applications cost some records in each of their topics a rollover, which Kafka, router and gateways hardly notice, and
-the rollover waits for them.
+No topic may be omitted, because Kafka's producer preserves order only within a partition. An application's record can
+still be waiting for a leader or a retry after a later answer has reached a downlink. Stopping the generation then would
+lose it, since the successor starts at the markers. So each rollover writes a few records to every application topic
+and waits for them.
 
-A record for a topic that a producer has not written to yet waits until Kafka has told it about that topic, some
-milliseconds, and with it all that its task has to do. So applications' topics are first made known, a few at a time, to
-one task and then to the others, with room for messages in between.
+A producer's first write to a topic blocks its task for milliseconds while it fetches metadata. So application topics
+are introduced a few at a time, first to one task and then to the others, and messages flow in between.
 """
 
 from __future__ import annotations
@@ -50,26 +46,26 @@ _CONSUMER = {
     "fetch.wait.max.ms": 10,  # a new assignment waits for the fetch in flight
 }
 _APPLICATIONS_PER_MARKER = 1_000
-"""One marker does for so many: its in-band routes then take some 60 KiB, far below what `tbmq.msg.all` takes."""
+"""Keeps a marker's in-band routes at about 60 KiB, far below the record limit of `tbmq.msg.all`."""
 _UNKNOWN_PER_MARKER = 10
-"""Not known to the producer yet: 3 to 10 ms each, the more topics it knows already."""
+"""Topics without cached metadata. Each costs 3 to 10 ms, growing with the number already cached."""
 _PERHAPS_UNKNOWN_PER_MARKER = 50
-"""Known to the producer of one task, and so to those of all tasks in its process."""
+"""Topics cached by one task's producer, and therefore by all tasks in its process."""
 _KNOWN_SECONDS = 240.0
-"""So long after it was written to last, a topic is certainly known: Kafka's producer forgets what is idle for 300 s."""
+"""How long metadata is certainly cached after a write; Kafka's producer evicts topics that are idle for 300 s."""
 
 Audience = tuple[str, ...]
-"""Kafka topics that answer one marker: a downlink, one of the logs, or some applications'."""
+"""The topics that answer one marker: a downlink, the persisted or share log, or several application topics."""
 Markers = dict[tuple[Audience, int], int]
-"""(who is to answer, source partition) → the marker's offset."""
+"""(audience, source partition) → the marker's offset."""
 Round = tuple[Sequence[Audience], Sequence[int]]
-"""Who is to answer, and the source partitions through which they are asked."""
+"""Audiences, and the source partitions that their markers go through."""
 Answer = tuple[str, int, int, int]
-"""Kafka topic and partition where it stands, source partition and offset of the marker."""
+"""The answer's topic and partition, then the marker's source partition and offset."""
 
 
-class _SilenceError(Exception):
-    """The generation does not answer, or not in time."""
+class _MarkerTimeoutError(Exception):
+    """The generation did not answer in time."""
 
 
 @dataclass
@@ -79,11 +75,11 @@ class Passage:
     bootstrap: Kafka
     topics: KafkaTopics
     cancelled: Callable[[], bool]
-    """Asked while waiting; true ends it."""
+    """Polled while waiting; true aborts the wait."""
     skipped: Collection[str] = ()
-    """Kafka topics that the generation does not write to, so nothing is to be proved of them."""
+    """Topics that the generation does not write to, and that get no markers."""
     known_until: dict[str, float] = field(default_factory=dict)
-    """Kafka topics that the router's producers know, and until when they surely do; grows by what is learned."""
+    """Until when the router's producers have each topic's metadata cached. Updated in place."""
 
     def __post_init__(self) -> None:
         self._offsets = Offsets(self.bootstrap, committed=False, is_cancelled=self.cancelled)
@@ -100,11 +96,11 @@ class Passage:
         """Offsets by source partition before which a generation has written everything.
 
         Args:
-            generation: Which one.
-            seconds: How long it may take to answer a marker.
+            generation: Its number.
+            seconds: The timeout for each round of markers.
 
         Returns:
-            None if it takes longer, or there is no gateway: then nobody waits for anything.
+            None on a timeout or a Kafka error, or if there is no gateway.
         """
         try:
             self._introduce(self._targets(), generation, seconds)
@@ -114,11 +110,11 @@ class Passage:
             for removed in self.known_until.keys() - targets:
                 del self.known_until[removed]
             offsets = self._prove(targets, generation, seconds)
-            # What came meanwhile may have got something from before the markers. What comes from now on has not.
+            # A topic created meanwhile may get records from before the markers. One created later cannot.
             if late := self._targets() - targets:
                 self._introduce(late, generation, seconds)
                 self._prove(late, generation, seconds)
-        except (KafkaException, _SilenceError):
+        except (KafkaException, _MarkerTimeoutError):
             return None
         return offsets
 
@@ -138,7 +134,7 @@ class Passage:
         try:
             if nodes := self._nodes():
                 self._prove({min(nodes - self._edges() or nodes)}, generation, seconds)
-        except _SilenceError:
+        except _MarkerTimeoutError:
             return False
         return True
 
@@ -175,7 +171,7 @@ class Passage:
         return name.startswith(self.topics.application_share_prefix)
 
     def _introduce(self, targets: set[str], generation: int, seconds: float) -> None:
-        """Make applications' topics known that are not, whichever task shares its producer with whichever other."""
+        """Load the application topics' metadata into every task's producer."""
         now = time.monotonic()
         unknown = {
             name for name in targets if self._is_application(name) and self.known_until.get(name, 0.0) < now
@@ -183,18 +179,18 @@ class Passage:
         if not unknown:
             return
         first, *others = self._sources()
-        rounds = [([some], [first]) for some in _divided(unknown, _UNKNOWN_PER_MARKER)]
-        # In one process all tasks write through one producer, which knows them by now.
-        rounds += [([some], others) for some in _divided(unknown, _PERHAPS_UNKNOWN_PER_MARKER) if others]
+        rounds = [([some], [first]) for some in _chunks(unknown, _UNKNOWN_PER_MARKER)]
+        # Tasks in one process share a producer, which has the metadata by now.
+        rounds += [([some], others) for some in _chunks(unknown, _PERHAPS_UNKNOWN_PER_MARKER) if others]
         self._answered(unknown, generation, seconds, rounds)
 
     def _prove(self, targets: set[str], generation: int | None, seconds: float) -> dict[int, int]:
-        """Offsets by source partition before which the generation has written all that is for these."""
+        """Offsets by source partition before which the generation has written everything for these targets."""
         sources = self._sources()
         applications = set(filter(self._is_application, targets))
         others = [(name,) for name in targets - applications]
         rounds = [(others, sources)] + [
-            ([some], sources) for some in _divided(applications, _APPLICATIONS_PER_MARKER)
+            ([some], sources) for some in _chunks(applications, _APPLICATIONS_PER_MARKER)
         ]
         return self._answered(targets, generation, seconds, rounds)
 
@@ -204,13 +200,13 @@ class Passage:
     def _answered(
         self, targets: set[str], generation: int | None, seconds: float, rounds: Iterable[Round]
     ) -> dict[int, int]:
-        """Send markers, those of a round when all of the one before are answered, so that messages go between them.
+        """Send markers one round at a time, so that messages flow between the rounds.
 
         Returns:
             The offset of the first marker in each source partition.
 
         Raises:
-            _SilenceError: A round was not answered in so many seconds.
+            _MarkerTimeoutError: A round was not answered within `seconds`.
         """
         first: dict[int, int] = {}
         consumer = self._consumer
@@ -219,11 +215,11 @@ class Passage:
             partitions = Counter(end.topic for end in ends)
             for audiences, sources in rounds:
                 until = time.monotonic() + seconds
-                # No others: each fetch names all that is assigned.
+                # Assign only this round's topics, because each fetch lists every assigned partition.
                 asked = set(itertools.chain.from_iterable(audiences))
                 consumer.assign([end for end in ends if end.topic in asked])
                 markers = self._send(audiences, sources, partitions, until)
-                self._hear(self._expected(markers, partitions), generation, until)
+                self._await_answers(self._expected(markers, partitions), generation, until)
                 for (audience, source), offset in markers.items():
                     first[source] = min(offset, first.get(source, offset))
                     self.known_until.update(dict.fromkeys(audience, time.monotonic() + _KNOWN_SECONDS))
@@ -231,15 +227,15 @@ class Passage:
             consumer.unassign()
         return first
 
-    def _hear(self, expected: set[Answer | None], generation: int | None, until: float) -> None:
+    def _await_answers(self, expected: set[Answer | None], generation: int | None, until: float) -> None:
         while expected:
             if time.monotonic() > until or self.cancelled():
-                raise _SilenceError
+                raise _MarkerTimeoutError
             if (batch := poll_batch(self._consumer, 1_000, _POLL_SECONDS)) is not None:
                 expected -= {self._answer(record, generation) for record in batch.records}
 
     def _expected(self, markers: Markers, partitions: Mapping[str, int]) -> set[Answer | None]:
-        """A downlink answers its own marker; each partition of a log, and each application, the one for all."""
+        """The answers that the markers must produce."""
         return {
             (topic, partition, source, offset)
             for (audience, source), offset in markers.items()
@@ -253,7 +249,7 @@ class Passage:
         return range(partitions)
 
     def _answer(self, message: Message, generation: int | None) -> Answer | None:
-        """What a record answers, if it is an answer of this generation to a marker of the job's."""
+        """Decode a record as this generation's answer to a marker; None for anything else."""
         headers: Any = message.headers()
         if not headers or not probe_record.is_answer(headers):
             return None
@@ -289,16 +285,16 @@ class Passage:
         partitions: Mapping[str, int],
         until: float,
     ) -> Markers:
-        """Write a marker for each audience to each of some source partitions.
+        """Write a marker for each audience to each given source partition.
 
         Args:
-            audiences: Who is to answer.
+            audiences: The topics that must answer.
             sources: Partitions of `tbmq.msg.all`.
-            partitions: How many each Kafka topic has.
-            until: When to give up.
+            partitions: The partition count of each topic.
+            until: The monotonic deadline.
 
         Raises:
-            KafkaException: One could not be written.
+            KafkaException: A marker could not be written.
         """
         markers: Markers = {}
         for audience in audiences:
@@ -342,6 +338,6 @@ class Passage:
         )
 
 
-def _divided(applications: set[str], size: int) -> Iterator[Audience]:
+def _chunks(applications: set[str], size: int) -> Iterator[Audience]:
     names = sorted(applications)
     return (tuple(names[start : start + size]) for start in range(0, len(names), size))

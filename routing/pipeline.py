@@ -20,18 +20,18 @@ from routing.transforms.targets import join_routes
 
 
 class Hooking(Protocol):
-    """What a user's own hooks do before routing (routing.hooks)."""
+    """The interface of user-defined hooks (routing.hooks)."""
 
     @property
     def makes_more(self) -> bool:
-        """Whether some rule makes messages of messages."""
+        """Whether any rules are configured."""
 
     @property
     def kafka_topics(self) -> frozenset[str]:
-        """Kafka topics of the user's that rules write to."""
+        """The external Kafka topics that rules write to."""
 
     def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
-        """What `read_publishes` gives, with the hooks applied."""
+        """Like `read_publishes`, with the hooks applied."""
 
 
 def route(
@@ -47,17 +47,17 @@ def route(
     limits: SizeLimits = DEFAULT_LIMITS,
     fences_from: Mapping[int, int] | None = None,
 ) -> DataFrame:
-    """Route messages to the nodes and persistent clients that want them.
+    """Route messages to the nodes and persistent clients that subscribe to them.
 
     Args:
         publishes: Records of `tbmq.msg.all` with headers, as Spark's Kafka source gives them.
         routes: The route table (contracts.route_table), as the `mqtt_routes` data source gives it.
-        shapes: The shapes of filters to look for. Routes of other shapes are not found but in-band.
+        shapes: The shapes of filters to look for. Routes of other shapes work only in-band.
         topics: The names of the Kafka topics.
         generation: The router's generation, for answers to probes.
         quarantine: Kafka topics not to write to, because they are missing or unavailable.
-        exact_guard: Whether to measure each record wholly before it is written (see `read_publishes`).
-        hooks: A user's own transformations and rules; with None the plan has no trace of them.
+        exact_guard: Whether the size check includes headers (see `read_publishes`).
+        hooks: User-defined transformations and rules; None adds nothing to the plan.
         backlog: Limits older messages to the Kafka topics that lack them.
         limits: Larger records are dropped.
         fences_from: The end offsets of `tbmq.msg.all`, read before `shapes` and `routes`. The query fails at a later

@@ -183,10 +183,8 @@ class Planner:
         return False
 
     def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
-        starts, ends = (
-            self._source.starts(),
-            self._source.ends(),
-        )  # before the survey, or a fence could be skipped
+        # Before the survey, or a fence could be skipped.
+        starts, ends = self._source.starts(), self._source.ends()
         survey = self._survey()
         self._metrics.surveyed(survey)
         self._surveyed_records = sum(survey.versions.values())

@@ -1,4 +1,4 @@
-"""Kafka as Spark reads and writes it: the source's and the sink's options, each with its reason."""
+"""The options of Spark's Kafka source and sink."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ OFFSETS_PER_BATCH = 500_000
 
 
 def source_options(bootstrap: Kafka, topics: KafkaTopics) -> dict[str, str]:
-    """What both ways of reading `tbmq.msg.all` share."""
+    """Options for both batch and streaming reads of `tbmq.msg.all`."""
     return {
         **spark_options(bootstrap),
         **failover_options(bootstrap),
         "subscribe": topics.publishes,
         "includeHeaders": "true",
-        # The first start routes what was published before it; a restart goes on from its checkpoint.
+        # The first start routes the existing backlog; a restart resumes from its stored offsets.
         "startingOffsets": "earliest",
         # Records of aborted transactions were never published.
         "kafka.isolation.level": "read_committed",
@@ -68,7 +68,7 @@ def stream_publishes(
 
 
 def sink_options(bootstrap: Kafka) -> dict[str, str]:
-    """How routed records are written."""
+    """Producer options for routed records."""
     return {
         **spark_options(bootstrap),
         **failover_options(bootstrap),
@@ -78,15 +78,15 @@ def sink_options(bootstrap: Kafka) -> dict[str, str]:
         # a broker that was fenced can expect other sequence numbers, and the producer would retry one batch forever.
         "kafka.enable.idempotence": "false",
         "kafka.max.in.flight.requests.per.connection": "1",
-        # A record leaves at once; under load batches form by themselves while others are under way.
+        # Send immediately; under load, batches still form while a request is in flight.
         "kafka.linger.ms": "0",
         "kafka.batch.size": str(128 << 10),
         # Larger than any record that the plan lets through (I11).
         "kafka.max.request.size": str(LARGEST_RECORD_BYTES),
         # How long one record for a missing Kafka topic may hold up a whole partition (I11).
         "kafka.max.block.ms": "10000",
-        # Never given up, and so never overtaken: the producer would go on with the next record, consumers take what is
-        # below the highest they have seen for a repeat, and what was given up would be lost when it is written again.
+        # Never expire a record. The producer would continue with the next one, and consumers would later drop the
+        # rewritten record as a duplicate, because its offset is below the highest they have seen.
         "kafka.delivery.timeout.ms": str(2**31 - 1),
     }
 
@@ -97,6 +97,6 @@ def write_records(records: DataFrame, bootstrap: Kafka, checkpoint: str) -> Data
         records.writeStream.format("kafka")
         .options(**sink_options(bootstrap))
         .option("checkpointLocation", checkpoint)
-        # Real-time mode knows no other; without aggregates it means the same as append.
+        # The only mode that real-time mode supports; without aggregates it equals append.
         .outputMode("update")
     )

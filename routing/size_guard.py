@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
 from contracts.record_sizes import FRAMING_BYTES, LARGEST_RECORD_BYTES

@@ -1,4 +1,4 @@
-"""The data sources, made known to a Spark session.
+"""Registers the data sources with a Spark session.
 
     from routing.sources import register_sources
     register_sources(spark)
@@ -16,6 +16,6 @@ from routing.routes.datasource import MqttRoutes
 
 
 def register_sources(spark: SparkSession) -> None:
-    """Make `mqtt_routes` and `mqtt_messages` known to a session; to do so again changes nothing."""
+    """Register `mqtt_routes` and `mqtt_messages` with a session. Idempotent."""
     for source in (MqttRoutes, MqttMessages):
         spark.dataSource.register(source)

@@ -1,6 +1,6 @@
-"""What the plan has to know of the subscription table beforehand, read by the driver itself.
+"""Reads the facts about the subscription table that planning needs.
 
-It is no Spark job: in real-time mode all task slots are taken, all the time.
+This runs in the driver and not as a Spark job, because real-time mode occupies all task slots permanently.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from routing.routes.partition import RoutePartition
 
 @dataclass(frozen=True)
 class Survey:
-    """What the table is like now."""
+    """A summary of the current table."""
 
     shapes: frozenset[Shape]
     """The distinct shapes of all filters."""

@@ -42,9 +42,8 @@ class TargetWatch:
             RouteTableError: Kafka does not answer, or the source itself is unavailable.
         """
         since, self._unavailable_since = self._unavailable_since, {}
-        ends = (
-            self._source.ends() if suspects else {}
-        )  # before the listing, so that no message falls in between
+        # Before the listing, so that no message falls in between.
+        ends = self._source.ends() if suspects else {}
         try:
             replicas = self._metadata.replicas()
         except KafkaException as error:
@@ -83,9 +82,8 @@ class TargetWatch:
             if state.in_sync < min(state.assigned, source.in_sync) and is_target(self._topics, name)
         }
         required: dict[str, str] = {}
-        with contextlib.suppress(
-            KafkaException
-        ):  # without DescribeConfigs, only a missing leader is detected
+        # Without DescribeConfigs, only a missing leader is detected.
+        with contextlib.suppress(KafkaException):
             required = self._metadata.setting(
                 "min.insync.replicas", [name for name in weak if weak[name].in_sync]
             )

@@ -23,14 +23,14 @@ from telemetry.health import Health
 from telemetry.version import installed_version
 
 INTERVAL_SECONDS = 5.0
-_SECONDS_TO_TAKE = 10.0
-"""For Kafka to take a record; then the next one is tried."""
+_DELIVERY_SECONDS = 10.0
+"""After this timeout a record is dropped; the next report replaces it."""
 
 _log = logging.getLogger(__name__)
 
 
 class Telling:
-    """Writes what `describe` says."""
+    """The router's status reporter."""
 
     def __init__(
         self, kafka: Kafka, topic: str, describe: Callable[[], RouterState], changed: threading.Event
@@ -47,11 +47,11 @@ class Telling:
         self._describe = describe
         self._changed = changed
         self._stopping = threading.Event()
-        self._is_refused = False
+        self._is_failing = False
         self._producer = new_producer(
-            kafka, {"enable.idempotence": False, "message.timeout.ms": round(1000 * _SECONDS_TO_TAKE)}
+            kafka, {"enable.idempotence": False, "message.timeout.ms": round(1000 * _DELIVERY_SECONDS)}
         )
-        self._thread = threading.Thread(target=self._run, name="telling", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="status-reporter", daemon=True)
 
     def start(self) -> None:
         """Report now, and then periodically."""
@@ -64,30 +64,30 @@ class Telling:
         self._stopping.set()
         self._changed.set()
         self._thread.join()
-        self._tell()
-        self._producer.flush(_SECONDS_TO_TAKE)
+        self._report()
+        self._producer.flush(_DELIVERY_SECONDS)
 
     def _run(self) -> None:
         while not self._stopping.is_set():
             self._changed.clear()
-            self._tell()
+            self._report()
             self._producer.poll(0)
             self._changed.wait(INTERVAL_SECONDS)
 
-    def _tell(self) -> None:
+    def _report(self) -> None:
         state = self._describe()
         key, value = state_record.encode(state)
         try:
-            self._producer.produce(self._topic, value, key, on_delivery=self._told)
+            self._producer.produce(self._topic, value, key, on_delivery=self._on_delivery)
             if state.is_active:
                 self._producer.produce(self._topic, value, state_record.ROUTER_KEY)
         except (BufferError, KafkaException) as error:
             _log.debug("the router's state could not be written: %s", error)
 
-    def _told(self, error: KafkaError | None, _: Message) -> None:
-        if error is not None and not self._is_refused:
-            _log.warning("Kafka does not take the router's state for %s: %s", self._topic, error.str())
-        self._is_refused = error is not None
+    def _on_delivery(self, error: KafkaError | None, _: Message) -> None:
+        if error is not None and not self._is_failing:
+            _log.warning("Cannot write the router's state to %s: %s", self._topic, error.str())
+        self._is_failing = error is not None
 
 
 def describe(

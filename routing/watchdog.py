@@ -60,7 +60,7 @@ class Watchdog:
         self._quiet_since = clock()
         self._cold_starts = supervisor.cold_starts
         self._starting_since: float | None = clock()
-        self._patience = START_SECONDS
+        self._stall_seconds = START_SECONDS
         self.routing: Failure | None = Failure("no message has been routed yet", time.time())
         """Why the last marker did not come through."""
         self.stalled: Failure | None = None
@@ -88,7 +88,7 @@ class Watchdog:
             self._reachable_at = self._clock()
         # Without a known output size, Kafka is unavailable, perhaps to this router alone.
         quiet = self._clock() - (self._reachable_at if self._output is None else self._quiet_since)
-        supervisor.election.is_stuck = self.stalled is not None or quiet >= STUCK_SHARE * self._patience
+        supervisor.election.is_stuck = self.stalled is not None or quiet >= STUCK_SHARE * self._stall_seconds
 
         lingers = supervisor.role.is_superseded and supervisor.chronicle.state not in (STANDBY, WAITING)
         is_hung = self.routing is None and (lingers or self._awaits_jvm())
@@ -100,7 +100,7 @@ class Watchdog:
         plan = self._supervisor.plan
         if self._cold_starts != self._supervisor.cold_starts:
             self._cold_starts, self._starting_since = self._supervisor.cold_starts, self._clock()
-            self._patience = START_SECONDS
+            self._stall_seconds = START_SECONDS
         self._passage.skipped = plan.skipped
         try:
             if not self._passage.has_node():
@@ -139,7 +139,7 @@ class Watchdog:
         self.routing = self.stalled = self._output = None
         if self._starting_since is not None:
             # A new batch reloads the table, which can take as long as the start did.
-            self._patience = min(
+            self._stall_seconds = min(
                 START_SECONDS, max(STALL_SECONDS, 2 * (self._clock() - self._starting_since))
             )
             self._starting_since = None
@@ -149,7 +149,7 @@ class Watchdog:
 
     def _escalate(self, quiet: float) -> None:
         if self.stalled is None:
-            if quiet >= self._patience:
+            if quiet >= self._stall_seconds:
                 reason = f"nothing was routed for {quiet:.0f} s although Kafka is available"
                 _log.error("The router is stalled: %s; restarting the query", reason)
                 self.stalled = Failure(reason, time.time() - quiet)

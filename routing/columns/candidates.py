@@ -1,8 +1,7 @@
 """Candidate keys: for a topic, the one filter of each shape that can match it (contracts.topics.candidate_keys).
 
-A few shapes of moderate depth, which is what systems have, become one expression each: those compile to straight Java
-code. The others share one generic expression over a literal array of shapes; it is interpreted, so it is slower, but
-the plan's size does not grow with them.
+Typical systems have a few shapes of moderate depth. Each gets its own expression, which compiles to Java code. Any
+others share one generic expression over a literal array of shapes: interpreted and slower, but of constant plan size.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from pyspark.sql import Column
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.probe_record import PROBE_KEY
 from contracts.topics import Shape
@@ -22,11 +21,7 @@ MAX_COMPILED_DEPTH = 16
 
 
 def split_shapes(shapes: Sequence[Shape]) -> tuple[list[Shape], list[Shape]]:
-    """Tell shapes that get an expression of their own from those that share the generic one.
-
-    Returns:
-        (compiled, generic); together they are the distinct shapes given.
-    """
+    """Split the distinct shapes into (compiled, generic): those with their own expression, and the rest."""
     ordered = sorted(set(shapes), key=lambda shape: (shape.depth, shape.plus, shape.tail))
     compiled = [shape for shape in ordered if shape.depth <= MAX_COMPILED_DEPTH][:MAX_COMPILED_SHAPES]
     chosen = set(compiled)

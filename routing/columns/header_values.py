@@ -1,24 +1,24 @@
-"""Single headers as typed columns, as contracts.publish_record.decode reads them; null where they hold what they can't.
+"""Headers as typed columns, decoded like contracts.publish_record.decode; malformed values become null.
 
-For tables, not for the router's plan: to look for a dozen names in each message costs more than to route it.
+Not for the routing plan: looking up a dozen headers costs more than routing the message.
 """
 
 from __future__ import annotations
 
 from pyspark.sql import Column
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 
 
 def header_value(headers: Column, name: str) -> Column:
-    """The value of the first header of a name, as bytes; null where there is none."""
+    """The value of the first header with this name, as bytes; null if absent."""
     position = F.array_position(headers["key"], name).cast("int")  # From 1; 0 where there is none.
     return F.get(headers["value"], position - 1)
 
 
 def has_header(headers: Column, name: str) -> Column:
-    """Whether there is a header of a name; never null."""
+    """Whether the header is present; never null."""
     return F.coalesce(F.array_contains(headers["key"], name), F.lit(False))
 
 
@@ -36,7 +36,7 @@ def header_number(headers: Column, name: str, highest: int) -> Column:
 
 
 def header_or(headers: Column, name: str, value: Column, default: object) -> Column:
-    """A header's value as some function reads it, and a default where there is no such header."""
+    """`value` if the header is present, otherwise `default`."""
     return F.when(has_header(headers, name), value).otherwise(F.lit(default))
 
 

@@ -1,15 +1,14 @@
-"""What the router reads from and writes to the headers of a record.
+"""The record headers that the router reads and writes.
 
-Headers are an array of struct<key: string, value: binary>, as Spark's Kafka source and sink have them. The positions
-of what is read are fixed by the contracts (`routes` is the last header, a probe's `node` the first), so no header list
-is searched with a lambda: that would be interpreted, and would take the whole plan out of compiled code. Only `qos` may
-stand anywhere; it is searched by its name alone, and only where a route needs it.
+Headers are an array of struct<key: string, value: binary>, as in Spark's Kafka connector. The contracts fix their
+positions (`routes` is last, a probe's `node` first), because searching with a lambda would disable code generation for
+the whole plan. Only `qos` can be anywhere; it is looked up by name, and only if a route needs it.
 """
 
 from __future__ import annotations
 
 from pyspark.sql import Column
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 from contracts.publish_record import ROUTES_DDL
@@ -20,7 +19,7 @@ HEADERS_DDL = "array<struct<key:string,value:binary>>"
 
 
 def known_headers(headers: Column) -> Column:
-    """Headers, empty where there are none."""
+    """Headers, with null replaced by an empty array."""
     return F.coalesce(headers, F.array().cast(HEADERS_DDL))
 
 
@@ -42,22 +41,21 @@ def publisher_headers(headers: Column) -> Column:
 
 
 def probing_node(headers: Column) -> Column:
-    """The node that asks: a probe's first header (contracts.probe_record.encode_headers); null if it is another."""
+    """The node in a probe's first header (contracts.probe_record.encode_headers); null if that is not `node`."""
     first = F.try_element_at(headers, F.lit(1))
     return F.when(first["key"] == h.NODE, first["value"].cast("string"))
 
 
 def is_acknowledged(headers: Column) -> Column:
     """Whether a message was published at QoS 1 or 2, as contracts.publish_record.decode reads it; never null."""
-    position = F.array_position(headers["key"], h.QOS).cast(
-        "int"
-    )  # Of the first one, from 1; 0 where there is none.
+    # 1-based; 0 if absent.
+    position = F.array_position(headers["key"], h.QOS).cast("int")
     qos = F.get(headers["value"], position - 1).cast("string")
     return F.coalesce(qos.rlike("^0{0,19}[12]\\z"), F.lit(False))
 
 
 def header(name: str, value: Column) -> Column:
-    """One header, its value a string column."""
+    """A header with the value of a string column."""
     return F.struct(F.lit(name).alias("key"), value.cast("binary").alias("value"))
 
 
@@ -69,7 +67,7 @@ def routed_headers(topic: Column, partition: Column, offset: Column, filter: Col
 
 
 def answer_headers(generation: int, table_partition: Column, table_version: Column) -> Column:
-    """The headers that a probe's answer has before those of a routed record (contracts.probe_record)."""
+    """The headers of a probe answer (contracts.probe_record), which precede `routed_headers`."""
     return F.array(
         header(h.GENERATION, F.lit(str(generation))),
         header(h.TABLE_PARTITION, table_partition.cast("string")),
@@ -78,11 +76,11 @@ def answer_headers(generation: int, table_partition: Column, table_version: Colu
 
 
 def header_bytes(headers: Column) -> Column:
-    """The space that headers take in a record at most, in bytes: interpreted, so only for the rare exact check."""
+    """An upper bound on the encoded size of the headers. Interpreted, so use it only for the rare exact check."""
     return F.aggregate(
         headers,
         F.lit(0).cast("bigint"),
-        # Two lengths of up to five bytes each stand before a header's parts.
+        # Key and value each have a length prefix of up to five bytes.
         lambda total, one: (
             total + F.octet_length(one["key"]) + F.coalesce(F.octet_length(one["value"]), F.lit(0)) + 10
         ),

@@ -1,6 +1,6 @@
-"""Hooks: a user's own native transformations and rules, between reading messages and routing them.
+"""Hooks: user-defined Spark transformations and rules, applied to messages before routing.
 
-`configuration` reads the file, `messages` is what a hook sees, `guarding` says what a hook's plan may have and keeps
-probes out of its reach, `transformations` and `rules` are the two kinds, `hooks` puts them together. Nothing here runs
-Python for a message, and a router without hooks has none of it in its plan.
+`configuration` reads the file, `messages` defines a hook's input, `guarding` validates its plan and lets probes bypass
+it, `transformations` and `rules` are the two kinds, and `hooks` combines them. No Python runs per message, and a router
+without hooks has none of this in its plan.
 """

@@ -1,7 +1,7 @@
-"""Analysis: SQL and plans as Spark's own parser and analyzer have them, for hooks to be built of and looked at.
+"""Access to Spark's parser and analyzer, for building and inspecting hooks. Plans and expressions are JVM objects.
 
-Hooks are analyzed without ANSI mode: a payload that is no number is then null to a cast, and does not end the router
-with it, again after each restart (I10). Plans and expressions here are the JVM's objects.
+Hooks are analyzed with ANSI mode off, so casting a malformed payload yields null instead of crashing the router after
+every restart (I10).
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ _LINE = re.compile(r"line (\d+),? pos")
 _LIMIT = 300
 
 Plan = Any
-"""A logical plan of the JVM's."""
+"""A Catalyst logical plan."""
 
 
 @contextmanager
 def lenient(spark: SparkSession) -> Iterator[None]:
-    """What is analyzed in this block gives null where it cannot give a value, for as long as it runs."""
+    """Disable ANSI mode: expressions analyzed in this block yield null on invalid input, whenever they run."""
     before = spark.conf.get(_ANSI)
     spark.conf.set(_ANSI, "false")
     try:
@@ -39,7 +39,7 @@ def lenient(spark: SparkSession) -> Iterator[None]:
 
 @contextmanager
 def named(frames: Mapping[str, DataFrame]) -> Iterator[None]:
-    """In this block SQL knows these DataFrames by their names."""
+    """Register the DataFrames as temporary views within the block."""
     with ExitStack() as stack:
         for name, frame in frames.items():
             frame.createOrReplaceTempView(name)
@@ -51,7 +51,7 @@ def parse(spark: SparkSession, sql: Statement) -> Plan:
     """Parse one statement.
 
     Raises:
-        HooksError: It is no SQL; tells file and line.
+        HooksError: Syntax error, with file and line.
     """
     try:
         return _session(spark).sessionState().sqlParser().parsePlan(sql.text)
@@ -60,13 +60,13 @@ def parse(spark: SparkSession, sql: Statement) -> Plan:
 
 
 def dataframe(spark: SparkSession, plan: Plan) -> DataFrame:
-    """A DataFrame of a plan, analyzed."""
+    """Analyze a plan and wrap it in a DataFrame."""
     ofrows = _jvm(spark).org.apache.spark.sql.classic.Dataset.ofRows
     return DataFrame(ofrows(_session(spark), plan), spark)
 
 
 def column(spark: SparkSession, expression: Any) -> Column:
-    """A column of an expression."""
+    """Wrap an expression in a Column."""
     return ClassicColumn(_jvm(spark).org.apache.spark.sql.classic.ExpressionUtils.column(expression))
 
 
@@ -89,13 +89,13 @@ def sequence(spark: SparkSession, items: Iterable[Any]) -> Any:
 
 
 def members(found: Any) -> Iterator[Any]:
-    """What a Scala sequence has."""
+    """Iterate over a Scala sequence."""
     for at in range(found.length()):
         yield found.apply(at)
 
 
 def attributes(plan: Plan) -> dict[str, list[int]]:
-    """Which columns come out of a plan: the numbers of those that have a name; the same number is the same value."""
+    """The expression ids of a plan's output columns, by name. Equal ids mean equal values."""
     found: dict[str, list[int]] = {}
     for one in members(plan.output()):
         found.setdefault(one.name(), []).append(one.exprId().id())
@@ -103,7 +103,7 @@ def attributes(plan: Plan) -> dict[str, list[int]]:
 
 
 def said_of(place: str, error: PySparkException) -> str:
-    """One sentence: where, which line, and what Spark said."""
+    """A one-line error message with the location and Spark's reason."""
     text = str(error)
     line = _LINE.search(text)
     first = text.strip().splitlines()[0].split("; line ")[0][:_LIMIT]

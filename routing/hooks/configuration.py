@@ -15,7 +15,7 @@ from routing.errors import HooksError
 
 @dataclass(frozen=True)
 class Statement:
-    """SQL, and where it stands, for error messages."""
+    """SQL text and its location, for error messages."""
 
     text: str
     place: str
@@ -27,21 +27,21 @@ class Lookup:
     """A static table that transformations may join."""
 
     name: str
-    """By which SQL names it."""
+    """The view name in SQL."""
     format: str
-    """Of a Spark data source: `parquet`, `csv`, `jdbc`…"""
+    """A Spark data source: `parquet`, `csv`, `jdbc`…"""
     key: tuple[str, ...]
-    """The columns that tell its rows apart."""
+    """The columns that uniquely identify a row."""
     path: str | None = None
     schema: str | None = None
     """As DDL, where the format has none of its own."""
     options: Mapping[str, str] = field(default_factory=dict)
-    """Of the data source."""
+    """Data source options."""
 
 
 @dataclass(frozen=True)
 class Transformation:
-    """One step that all messages take: SQL or a function."""
+    """A step applied to every message: SQL or a function."""
 
     place: str
     """Its entry in the configuration."""
@@ -52,11 +52,11 @@ class Transformation:
 
 @dataclass(frozen=True)
 class Rule:
-    """What makes one message more of a message."""
+    """Derives at most one additional message from each message."""
 
     name: str
     number: int
-    """From 1 on; what it makes is told apart by it, so a rule keeps its number."""
+    """Counts from 1. It is part of the derived messages' ids, so it must stay stable."""
     sql: Statement
     kafka_topic: str | None = None
     """Where its messages go instead of to subscribers."""
@@ -72,10 +72,10 @@ class HooksConfiguration:
 
 
 def read_configuration(file: Path) -> HooksConfiguration:
-    """Read a file; SQL files are looked for beside it.
+    """Read the configuration. SQL file paths are relative to it.
 
     Raises:
-        HooksError: It cannot be read, or something in it is wrong; says what to change.
+        HooksError: The file is unreadable or invalid.
     """
     try:
         content = tomllib.loads(_text(file))
@@ -84,7 +84,7 @@ def read_configuration(file: Path) -> HooksConfiguration:
     _Entry(str(file), content).only("lookups", "transformations", "rules")
     lookups = content.get("lookups", {})
     if not isinstance(lookups, dict):
-        raise HooksError(f"{file}: write lookups as tables [lookups.NAME]")
+        raise HooksError(f"{file}: lookups must be TOML tables: [lookups.NAME]")
     found = HooksConfiguration(
         tuple(_lookup(_Entry(f"{file}: lookups.{name}", one), name) for name, one in lookups.items()),
         tuple(_transformation(one, file.parent) for one in _entries(file, content, "transformations")),
@@ -97,22 +97,22 @@ def read_configuration(file: Path) -> HooksConfiguration:
 
 
 class _Entry:
-    """A table of the file, of which only known fields of a known type are taken."""
+    """A TOML table with type-checked access to its keys."""
 
     def __init__(self, place: str, content: Any) -> None:
         if not isinstance(content, dict):
-            raise HooksError(f"{place}: write a table of settings")
+            raise HooksError(f"{place}: expected a table of settings")
         self.place = place
         self._content = content
 
     def only(self, *known: str) -> None:
         if unknown := sorted(self._content.keys() - set(known)):
-            raise HooksError(f"{self.place}: {unknown[0]} is not known; there are {', '.join(known)}")
+            raise HooksError(f"{self.place}: unknown key {unknown[0]}; valid keys are {', '.join(known)}")
 
     def text(self, name: str) -> str | None:
         value = self._content.get(name)
         if value is not None and (not isinstance(value, str) or not value.strip()):
-            raise HooksError(f"{self.place}: write {name} as a text that is not empty")
+            raise HooksError(f"{self.place}: {name} must be a non-empty string")
         return value
 
     def needed_text(self, name: str) -> str:
@@ -123,26 +123,26 @@ class _Entry:
     def number(self, name: str, highest: int) -> int:
         value = self._content.get(name)
         if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= highest:
-            raise HooksError(f"{self.place}: write {name} as a number from 1 to {highest}")
+            raise HooksError(f"{self.place}: {name} must be a number from 1 to {highest}")
         return value
 
     def texts(self, name: str) -> tuple[str, ...]:
         value = self._content.get(name)
         if not isinstance(value, list) or not value or not all(isinstance(one, str) for one in value):
-            raise HooksError(f"{self.place}: write {name} as a list of texts")
+            raise HooksError(f"{self.place}: {name} must be a non-empty list of strings")
         return tuple(value)
 
     def options(self, name: str) -> dict[str, str]:
         value = self._content.get(name, {})
         if not isinstance(value, dict):
-            raise HooksError(f"{self.place}: write {name} as a table")
+            raise HooksError(f"{self.place}: {name} must be a table")
         return {key: str(one).lower() if isinstance(one, bool) else str(one) for key, one in value.items()}
 
     def statement(self, folder: Path) -> Statement | None:
-        """What `sql` says, or the file that `file` names."""
+        """The statement in `sql`, or in the file named by `file`."""
         text, name = self.text("sql"), self.text("file")
         if text is not None and name is not None:
-            raise HooksError(f"{self.place}: it has both sql and file; leave one of them out")
+            raise HooksError(f"{self.place}: both sql and file are set; remove one")
         if name is not None:
             return Statement(_text(folder / name), str(folder / name))
         return None if text is None else Statement(text, f"{self.place}.sql")
@@ -151,7 +151,7 @@ class _Entry:
 def _lookup(entry: _Entry, name: str) -> Lookup:
     entry.only("format", "path", "schema", "key", "options")
     if not name.isidentifier() or name.lower() == "messages":
-        raise HooksError(f"{entry.place}: name it as SQL can, with letters, digits and _, and not messages")
+        raise HooksError(f"{entry.place}: invalid name; use letters, digits and _ (messages is reserved)")
     return Lookup(
         name,
         entry.needed_text("format"),
@@ -166,7 +166,7 @@ def _transformation(entry: _Entry, folder: Path) -> Transformation:
     entry.only("sql", "file", "function")
     sql, function = entry.statement(folder), entry.text("function")
     if (sql is None) == (function is None):
-        raise HooksError(f"{entry.place}: write one of sql, file and function")
+        raise HooksError(f"{entry.place}: set exactly one of sql, file and function")
     return Transformation(entry.place, sql, function)
 
 
@@ -174,7 +174,7 @@ def _rule(entry: _Entry, folder: Path) -> Rule:
     entry.only("name", "number", "sql", "file", "kafka_topic")
     name, number = entry.needed_text("name"), entry.number("number", MAX_RULES)
     if (sql := entry.statement(folder)) is None:
-        raise HooksError(f"{entry.place}: write sql or file")
+        raise HooksError(f"{entry.place}: set sql or file")
     return Rule(name, number, sql, entry.text("kafka_topic"))
 
 

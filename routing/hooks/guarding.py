@@ -1,11 +1,9 @@
-"""Guarding: what a hook's plan may have, and how messages that are none pass it.
+"""Validates a hook's plan, and rewrites its filters so that probes and `$` topics bypass them.
 
-A hook is a chain of projections and filters, with left joins to static tables: one row in, at most one row out, in the
-same task, in order. Everything else is refused: Python for each message would hold up real-time mode, what needs a
-shuffle or state would take the order and the proof of what is written (routing.passage) from the router, and what gives
-another value the next time would make something else of a message that is routed again after a crash.
-
-Probes and `$`-topics pass by: every filter lets them through.
+A hook is a chain of projections, filters and left joins to static tables: one row in, at most one row out, in the same
+task, in order. Everything else is rejected. Per-message Python would slow real-time mode; a shuffle or state would
+break ordering and the drain barrier (routing.passage); a nondeterministic expression would change a message that is
+routed again after a crash.
 """
 
 from __future__ import annotations
@@ -19,21 +17,19 @@ from routing.hooks.analysis import Plan, analyzed, attributes, dataframe, kind, 
 from routing.hooks.messages import SOURCE
 
 _PLAIN = {"Project", "SubqueryAlias", "View", "ResolvedHint"}
-_PYTHON = (
-    "runs Python for each message, which the router never does; use functions of pyspark.sql or SQL instead"
-)
+_PYTHON = "runs Python for each message, which is not supported; use functions of pyspark.sql or SQL instead"
 _REASONS = {
-    "Aggregate": "aggregates, which needs messages of before and after; use a query of your own on the Kafka topics",
-    "Distinct": "drops equal messages, which needs a state; use a query of your own on the Kafka topics",
-    "Deduplicate": "drops equal messages, which needs a state; use a query of your own on the Kafka topics",
-    "Sort": "sorts; messages stay in the order in which they came, leave ORDER BY out",
-    "Repartition": "repartitions, which would mix up the order of messages; leave that out",
-    "RepartitionByExpression": "repartitions, which would mix up the order of messages; leave that out",
-    "Window": "has a window over messages, which needs a state; use a query of your own on the Kafka topics",
-    "Generate": "makes several rows of one message; a rule makes one message more",
-    "Union": "puts streams together; a rule makes one message more",
-    "GlobalLimit": "limits the number of messages; leave LIMIT out",
-    "LocalLimit": "limits the number of messages; leave LIMIT out",
+    "Aggregate": "aggregates, which needs state; run a separate query on the Kafka topics",
+    "Distinct": "deduplicates, which needs state; run a separate query on the Kafka topics",
+    "Deduplicate": "deduplicates, which needs state; run a separate query on the Kafka topics",
+    "Sort": "sorts, which would reorder messages; remove ORDER BY",
+    "Repartition": "repartitions, which would reorder messages; remove the repartitioning",
+    "RepartitionByExpression": "repartitions, which would reorder messages; remove the repartitioning",
+    "Window": "has a window over messages, which needs state; run a separate query on the Kafka topics",
+    "Generate": "produces several rows per message; use a rule to emit an additional message",
+    "Union": "has a union; use a rule to emit an additional message",
+    "GlobalLimit": "limits the number of messages; remove LIMIT",
+    "LocalLimit": "limits the number of messages; remove LIMIT",
 }
 _CHANGING = {
     "CurrentTimestamp", "CurrentDate", "Now", "LocalTimestamp", "CurrentTime", "UnixTimestamp", "CurrentBatchTimestamp",
@@ -42,39 +38,39 @@ _RAISING = {"RaiseError", "AssertTrue"}
 
 
 def guarded(before: DataFrame, after: DataFrame, place: str) -> DataFrame:
-    """Check what a hook made of messages, and let pass by what is none of its business.
+    """Validate a hook's plan and add the bypass to its filters.
 
     Args:
-        before: What the hook got.
-        after: What it gave back.
-        place: The hook, for errors.
+        before: The hook's input.
+        after: Its output.
+        place: Its location, for errors.
 
     Raises:
-        HooksError: It has what no hook may have.
+        HooksError: The plan has an unsupported operator or expression.
     """
     spark = before.sparkSession
     source = attributes(analyzed(before))[SOURCE]
     plan = analyzed(after)
     if attributes(plan).get(SOURCE) != source:
-        # What makes rows anew tells nothing of where they come from: say that, not what it looks like.
+        # Python operators assign new expression ids. Report that cause instead of the symptom.
         if any(_runs_python(name) for name in _operators(plan)):
             raise HooksError(f"{place}: it {_PYTHON}")
-        raise HooksError(f"{place}: the column {SOURCE} is missing or was changed; hand it on as it came")
+        raise HooksError(f"{place}: the column {SOURCE} is missing or was changed; pass it through unchanged")
     return dataframe(spark, _Guard(before, place, source[0]).rebuilt(plan))
 
 
 def functions_of(expression: object) -> Iterator[str]:
-    """The classes of an expression and of all that is in it."""
+    """The class names of an expression and its descendants."""
     yield kind(expression)
     for child in members(expression.children()):  # type: ignore[attr-defined]
         yield from functions_of(child)
 
 
 def refuse_functions(expression: object, place: str) -> None:
-    """Look at an analyzed expression.
+    """Validate an analyzed expression.
 
     Raises:
-        HooksError: It runs Python, fails on purpose, asks another table, or is not the same the next time.
+        HooksError: It runs Python, raises errors, has a subquery or is nondeterministic.
     """
     for name in functions_of(expression):
         if name.startswith("Python"):
@@ -83,17 +79,17 @@ def refuse_functions(expression: object, place: str) -> None:
             raise HooksError(f"{place}: it has a subquery; join a lookup with LEFT JOIN instead")
         if name in _RAISING:
             raise HooksError(
-                f"{place}: it fails on purpose, which would end the router; filter with WHERE instead"
+                f"{place}: it raises an error, which would stop the router; filter with WHERE instead"
             )
         if name in _CHANGING:
             raise HooksError(
-                f"{place}: it asks for the present time, which is another when a message is routed again after a "
+                f"{place}: it uses the current time, which differs when a message is routed again after a "
                 "crash; use received_at"
             )
     if not expression.deterministic():  # type: ignore[attr-defined]
         raise HooksError(
-            f"{place}: it gives another value each time, but a message that is routed again after a crash must come "
-            "out as before; leave out rand, uuid and the like"
+            f"{place}: it is nondeterministic, so a message that is routed again after a crash would "
+            "differ; remove rand, uuid and similar functions"
         )
 
 
@@ -108,7 +104,7 @@ def _runs_python(operator: str) -> bool:
 
 
 class _Guard:
-    """Goes through one hook's plan, from its end to where the messages come in."""
+    """Walks a hook's plan from its output down to its input."""
 
     def __init__(self, before: DataFrame, place: str, source: int) -> None:
         self._spark = before.sparkSession
@@ -117,11 +113,11 @@ class _Guard:
         self._ends_at = analyzed(before).canonicalized()
 
     def rebuilt(self, plan: Plan) -> Plan:
-        """The same plan, its filters with a way past them."""
+        """The plan with the bypass added to each filter."""
         if self._is_start(plan):
             return plan
         name = kind(plan)
-        if name != "View":  # its expressions are those of what it is a view of
+        if name != "View":  # a view's expressions are checked in its child
             for expression in members(plan.expressions()):
                 refuse_functions(expression, self._place)
         if name == "Join":
@@ -134,7 +130,7 @@ class _Guard:
         return plan.withNewChildren(sequence(self._spark, [self.rebuilt(plan.children().apply(0))]))
 
     def rebuilt_side(self, join: Plan) -> Plan:
-        """The messages' side of a join, which must be its left one."""
+        """Validate a join and rebuild its left side, which must be the messages."""
         if not str(join.joinType().toString()) == "LeftOuter":
             raise HooksError(
                 f"{self._place}: it has a join that is not LEFT JOIN; messages without a match would be lost, probes "
@@ -145,14 +141,14 @@ class _Guard:
                 f"{self._place}: it joins messages with messages; only static lookups can be joined"
             )
         if self._source not in [number for numbers in attributes(join.left()).values() for number in numbers]:
-            raise HooksError(f"{self._place}: messages must stand on the left side of a LEFT JOIN")
+            raise HooksError(f"{self._place}: messages must be on the left side of a LEFT JOIN")
         return self.rebuilt(join.left())
 
     def _filter(self, plan: Plan) -> Plan:
         child = self.rebuilt(plan.child())
         found = [one for one in members(plan.child().output()) if one.exprId().id() == self._source]
         if not found:
-            raise HooksError(f"{self._place}: a filter comes after {SOURCE} was left out; keep that column")
+            raise HooksError(f"{self._place}: a filter comes after {SOURCE} was dropped; keep that column")
         jvm = self._spark._jvm
         expressions = jvm.org.apache.spark.sql.catalyst.expressions  # type: ignore[union-attr]
         at = found[0].dataType().fieldIndex("passes_by")
@@ -166,6 +162,4 @@ class _Guard:
     def _reason(self, name: str) -> str:
         if _runs_python(name):
             return _PYTHON
-        return _REASONS.get(
-            name, f"has the operator {name}, which hooks may not have: use select, where and LEFT JOIN"
-        )
+        return _REASONS.get(name, f"uses the unsupported operator {name}; use select, where and LEFT JOIN")

@@ -1,4 +1,4 @@
-"""Hooks, put together: what `route` applies to messages before it routes them."""
+"""The configured hooks, as `route` applies them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.record_sizes import (
@@ -35,10 +35,10 @@ class Hooks:
 
     @classmethod
     def load(cls, spark: SparkSession, file: Path, topics: KafkaTopics) -> Hooks:
-        """Read a configuration and try it on an empty table, before any message is taken.
+        """Read a configuration and validate its plan before any message is consumed.
 
         Raises:
-            HooksError: Something in it is wrong; says what to change.
+            HooksError: The configuration or a hook is invalid.
         """
         hooks = cls(read_configuration(file))
         for rule in hooks.configuration.rules:
@@ -52,19 +52,19 @@ class Hooks:
 
     @property
     def makes_more(self) -> bool:
-        """Whether some rule makes messages of messages."""
+        """Whether any rules are configured."""
         return bool(self.configuration.rules)
 
     @property
     def kafka_topics(self) -> frozenset[str]:
-        """Kafka topics of the user's that rules write to."""
+        """The external Kafka topics that rules write to."""
         return frozenset(rule.kafka_topic for rule in self.configuration.rules if rule.kafka_topic)
 
     def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
-        """Records of `tbmq.msg.all` → what `read_publishes` gives, with all transformations and rules applied.
+        """Like `read_publishes`, with all transformations and rules applied.
 
         Raises:
-            HooksError: A hook cannot be applied, or has what no hook may have.
+            HooksError: A hook is invalid or unsupported.
         """
         found = read_publishes(records, exact_guard, ["timestamp"], LARGEST_RECORD_BYTES)
         with lenient(records.sparkSession):
@@ -86,12 +86,10 @@ class Hooks:
                 raise HooksError(said_of(f"lookup {lookup.name}", error)) from None
             if twice is not None:
                 key = ", ".join(map(str, twice[:-1]))
-                raise HooksError(
-                    f"lookup {lookup.name}: it has several rows for {key}; make its key tell rows apart"
-                )
+                raise HooksError(f"lookup {lookup.name}: it has several rows for {key}; choose a unique key")
 
     def _check_plan(self, spark: SparkSession) -> None:
-        """No shuffle, no Python: what the analyzed plan may not show, the physical one does."""
+        """Reject shuffles and Python operators that appear only in the physical plan."""
         row = {"key": b"t", "value": b"", "headers": [], "partition": 0, "offset": 0}
         plan = self.publishes(spark.createDataFrame([row], _RECORDS_DDL), exact_guard=False)
         physical = plan._jdf.queryExecution().executedPlan().toString()

@@ -1,7 +1,7 @@
-"""Messages as hooks see them: typed columns, and back into what `route` takes.
+"""Converts publishes to the typed columns that hooks see, and back.
 
-A hook may give other values to `topic`, `payload` and `user_properties`; all other columns are there to be read. What
-it leaves out stays as it was. `_record` is the record itself: it goes through every hook untouched.
+A hook may change `topic`, `payload` and `user_properties`; the other columns are read-only. Omitted columns keep their
+values. `_record` holds the input record and must pass through unchanged.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 from contracts.publish_record import ROUTES_DDL
@@ -27,9 +27,9 @@ WRITABLE = {
     "payload": "binary",
     "user_properties": "array<struct<name:string,value:string>>",
 }
-"""What a hook may change, and its type."""
+"""The writable columns and their types."""
 SOURCE = "_record"
-"""The record itself."""
+"""The column that holds the input record."""
 _UINT32 = 0xFFFF_FFFF
 _KEPT = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp")
 
@@ -37,8 +37,8 @@ _KEPT = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp"
 def as_messages(publishes: DataFrame) -> DataFrame:
     """Publishes with the columns topic, value, headers, partition, offset, hits, timestamp → messages.
 
-    One row in, one row out. Null stands for a header that is missing or has no such value; `qos` is 0 and `retain`
-    false then, and `user_properties` is empty. What no hook asks for is never computed.
+    One row in, one row out. A missing or malformed header becomes null, except that `qos` defaults to 0, `retain` to
+    false and `user_properties` to empty. Unused columns are never computed.
     """
     headers = F.col("headers")
     source = F.struct(*_KEPT, is_unlisted(F.col("topic")).alias("passes_by"))
@@ -66,14 +66,13 @@ def as_messages(publishes: DataFrame) -> DataFrame:
 def as_publishes(messages: DataFrame, changed: Collection[str], exact_guard: bool) -> DataFrame:
     """Messages → publishes, with the columns that `as_messages` takes.
 
-    One row in, at most one row out. Dropped: a message whose new topic is none, or is one that hooks may not make (it
-    is empty, too long, has a wildcard or U+0000, begins with `$`, is null), and one that is too large now. What passes
-    by has all that it had.
+    One row in, at most one row out. Drops messages that are now too large, or whose new topic is null or fails
+    `is_topic`. Probes and `$` topics keep their original values.
 
     Args:
-        messages: With `_record`, and those columns of `WRITABLE` that changed.
-        changed: The names of these.
-        exact_guard: As `read_publishes` has it.
+        messages: `_record` and the changed columns of `WRITABLE`.
+        changed: The names of those columns.
+        exact_guard: See `read_publishes`.
     """
     source = F.col(SOURCE)
     passes_by = source["passes_by"]
@@ -106,7 +105,7 @@ def is_topic(topic: Column) -> Column:
 
 
 def with_properties(headers: Column, properties: Column) -> Column:
-    """Headers with these user properties and no others; those without a name or a value are left out."""
+    """Replace the user properties in the headers, omitting any with a null name or value."""
     return F.concat(
         F.filter(headers, lambda one: ~F.startswith(one["key"], F.lit(h.USER_PROPERTY))),
         F.transform(
@@ -123,11 +122,11 @@ def with_properties(headers: Column, properties: Column) -> Column:
 
 
 def matching_hits(hits: Column, topic: Column) -> Column:
-    """Those in-band routes whose filter also matches another topic; the gateway found them for the one before.
+    """The in-band routes that still match after the topic was rewritten.
 
     Args:
         hits: An array of `ROUTES_DDL`, or null.
-        topic: A topic that does not begin with `$`.
+        topic: The new topic, which does not begin with `$`.
     """
     levels = F.split(topic, "/")
 

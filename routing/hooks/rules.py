@@ -1,8 +1,8 @@
-"""Rules: what makes one message more of a message, into another MQTT topic or a Kafka topic of the user's.
+"""Rules derive an additional message, for another MQTT topic or an external Kafka topic.
 
-A rule is `SELECT … AS topic[, … AS payload][, … AS user_properties] FROM messages [WHERE …]`. Its parts become columns
-of one expression for each row, so that a message and all that is made of it are written by one task, one behind the
-other. What rules make is no input of rules, so there is no loop.
+A rule is `SELECT … AS topic[, … AS payload][, … AS user_properties] FROM messages [WHERE …]`. All rules become one
+per-row expression, so one task writes a message and its derived messages in order. Rules never see derived messages,
+so they cannot loop.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.publish_record import ROUTES_DDL
 from contracts.record_sizes import (
@@ -29,23 +29,23 @@ from routing.transforms.publishes import has_room
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
 _UNLISTED = "\0\0"
-"""Before the topic of what goes to Kafka alone: no filter matches it."""
+"""Topic prefix of a message that goes only to Kafka, so that no filter matches it."""
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits")
 
 
 def apply_rules(messages: DataFrame, rules: Sequence[Rule], exact_guard: bool) -> DataFrame:
-    """Messages → publishes: one row in; out come the message itself and what each rule makes of it, in this order.
+    """Messages → publishes: each message, followed by the output of each rule.
 
-    Dropped of what rules make: what has no topic that hooks may make, and what is too large.
+    Drops derived messages that have an invalid topic or are too large.
 
     Raises:
-        HooksError: A rule is not of the form above, or has what no hook may have.
+        HooksError: A rule is malformed or unsupported.
     """
     source = F.col(SOURCE)
     itself = F.struct(
         *(source[name].alias(name) for name in _PUBLISH), F.lit(None).cast("string").alias("way")
     )
-    made = [_made(messages, rule) for rule in rules]
+    made = [_derived(messages, rule) for rule in rules]
     rows = messages.select(F.explode(F.array(itself, *made)).alias("row")).where(F.col("row").isNotNull())
     is_made = F.col("partition") >= RULES
     kept = ~is_made | (
@@ -63,15 +63,15 @@ def apply_rules(messages: DataFrame, rules: Sequence[Rule], exact_guard: bool) -
 
 
 def _hit(rules: Sequence[Rule]) -> Column:
-    """The way to a Kafka topic; the rule's name stands for the filter."""
+    """The in-band route to a rule's Kafka topic, with the rule's name as the filter."""
     name = F.create_map(*(F.lit(one) for rule in rules for one in (rule.number, rule.name)))
     number = F.floor((F.col("partition") - RULES) / RULE_STRIDE).cast("int")
     hit = F.struct(name[number].alias("filter"), F.lit(KAFKA).alias("kind"), F.col("way").alias("node"))
     return hit.cast(ROUTES_DDL.removeprefix("array<").removesuffix(">"))
 
 
-def _made(messages: DataFrame, rule: Rule) -> Column:
-    """What a rule makes of a message, as a struct like that of the message itself; null where it makes nothing."""
+def _derived(messages: DataFrame, rule: Rule) -> Column:
+    """The derived message, as a struct of the same type as the original; null if the rule does not match."""
     selected, condition = _parts(messages, rule)
     source = F.col(SOURCE)
     wanted = messages.where(F.lit(True)).select(*selected.values())
@@ -99,7 +99,7 @@ def _made(messages: DataFrame, rule: Rule) -> Column:
 
 
 def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
-    """What a rule selects, by name, and its condition."""
+    """A rule's selected columns by name, and its condition."""
     spark, place = messages.sparkSession, rule.sql.place
     plan = parse(spark, rule.sql)
     if kind(plan) != "Project":
@@ -118,10 +118,10 @@ def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
             raise HooksError(said_of(place, error)) from None
         if len(frame.columns) != 1 or frame.columns[0] not in WRITABLE:
             raise HooksError(f"{place}: a rule selects {', '.join(WRITABLE)} and nothing else; {_FORM}")
-        _refuse(frame, place)
+        _validate(frame, place)
         selected[frame.columns[0]] = one
     try:
-        _refuse(messages.where(condition), place)
+        _validate(messages.where(condition), place)
     except PySparkException as error:
         raise HooksError(said_of(place, error)) from None
     if "topic" not in selected:
@@ -129,9 +129,9 @@ def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
     return selected, condition
 
 
-def _refuse(frame: DataFrame, place: str) -> None:
+def _validate(frame: DataFrame, place: str) -> None:
     plan: Any = analyzed(frame)
     if kind(plan) not in ("Project", "Filter"):
-        raise HooksError(f"{place}: a rule makes one message of one message; {_FORM}")
+        raise HooksError(f"{place}: a rule must produce at most one row per message; {_FORM}")
     for expression in members(plan.expressions()):
         refuse_functions(expression, place)

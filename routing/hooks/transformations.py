@@ -1,4 +1,4 @@
-"""Transformations: steps that all messages take before they are routed."""
+"""Transformations: steps applied to every message before routing."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from routing.errors import HooksError
 from routing.hooks.analysis import (
@@ -27,19 +27,19 @@ from routing.hooks.guarding import guarded
 from routing.hooks.messages import SOURCE, WRITABLE
 
 MESSAGES = "messages"
-"""By this name SQL knows the messages."""
+"""The view name of the messages in SQL."""
 _FORM = "write one SELECT … FROM messages [LEFT JOIN lookup ON …] [WHERE …]"
 
 
 def load_lookup(frame: DataFrame, lookup: Lookup) -> DataFrame:
-    """A static table, to be sent to all executors at the start of each batch.
+    """Load a static table, to be broadcast at the start of each batch.
 
     Args:
-        frame: Any, of the session to load it in.
-        lookup: Which one.
+        frame: Any DataFrame of the target session.
+        lookup: The table's configuration.
 
     Raises:
-        HooksError: Spark cannot load it, or it has no such key.
+        HooksError: Spark cannot load it, or a key column is missing.
     """
     reader = frame.sparkSession.read.format(lookup.format).options(**lookup.options)
     if lookup.schema is not None:
@@ -55,13 +55,13 @@ def load_lookup(frame: DataFrame, lookup: Lookup) -> DataFrame:
 def transform(
     messages: DataFrame, transformation: Transformation, lookups: Mapping[str, DataFrame]
 ) -> tuple[DataFrame, frozenset[str]]:
-    """Apply one.
+    """Apply one transformation.
 
     Returns:
-        Messages with `_record` and what may have changed, and the names of what has.
+        The transformed messages, including `_record`, and the names of the changed columns.
 
     Raises:
-        HooksError: It cannot be applied, or has what no hook may have.
+        HooksError: The transformation is invalid or unsupported.
     """
     place = transformation.place
     with named({MESSAGES: messages, **lookups}):
@@ -78,7 +78,7 @@ def transform(
 
 
 def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
-    """What a SELECT gives, with `_record`, which it need not name."""
+    """Apply a SELECT, adding `_record` if it is omitted."""
     spark = messages.sparkSession
     plan = parse(spark, sql)
     if kind(plan) != "Project":
@@ -95,7 +95,7 @@ def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
 def _called(messages: DataFrame, name: str, place: str) -> DataFrame:
     after = load_function(name, place)(messages)
     if not isinstance(after, DataFrame):
-        raise HooksError(f"{place}: {name} gave back {type(after).__name__}; return a DataFrame")
+        raise HooksError(f"{place}: {name} returned {type(after).__name__}; return a DataFrame")
     return after
 
 
@@ -114,12 +114,12 @@ def load_function(name: str, place: str) -> Callable[[DataFrame], object]:
             "PYTHONPATH or into --py-files"
         ) from None
     if not callable(found):
-        raise HooksError(f"{place}: {name} is no function")
+        raise HooksError(f"{place}: {name} is not a function")
     return found  # type: ignore[no-any-return]
 
 
 def _changed(before: DataFrame, after: DataFrame, place: str) -> frozenset[str]:
-    """Which of the columns that may change have; their types are looked at."""
+    """Validate the output columns and return the names of those that changed."""
     old, new = attributes(analyzed(before)), attributes(analyzed(after))
     types = {field.name: field.dataType.simpleString() for field in after.schema.fields}
     changed = set()
@@ -127,7 +127,7 @@ def _changed(before: DataFrame, after: DataFrame, place: str) -> frozenset[str]:
         numbers = new.get(name, old[name])
         if len(numbers) > 1:
             raise HooksError(
-                f"{place}: it gives {name} twice; leave the old one out with SELECT * EXCEPT ({name})"
+                f"{place}: it selects {name} twice; exclude the original with SELECT * EXCEPT ({name})"
             )
         if numbers == old[name]:
             continue

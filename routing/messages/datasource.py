@@ -1,4 +1,4 @@
-"""`mqtt_messages` as Spark sees it.
+"""The Spark data source `mqtt_messages`.
 
 spark.dataSource.register(MqttMessages)
 spark.read.format("mqtt_messages").option("kafka", "127.0.0.1:9092").option("start", "2026-11-29T10:00Z").load()
@@ -30,8 +30,8 @@ class MqttMessages(DataSource):
         kafka: Bootstrap servers; by default those in `kafka_config`.
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         check_access: `false` skips the check of credentials and ACLs.
-        topic_prefix: Of the Kafka topics, by default `tbmq`.
-        start, end: From what moment (routing.moments), by default the earliest, to what moment, by default the latest.
+        topic_prefix: The Kafka topic prefix; by default `tbmq`.
+        start, end: Log positions (routing.moments); by default earliest and latest.
     """
 
     @classmethod
@@ -75,7 +75,7 @@ class MqttMessagesReader(DataSourceReader):
     end: Moment
 
     def partitions(self) -> list[InputPartition]:
-        """One for each partition there is now."""
+        """One input partition per Kafka partition."""
         from routing.routes.kafka import RouteLog
 
         log = RouteLog(self.bootstrap, self.topic)
@@ -90,7 +90,7 @@ class MqttMessagesReader(DataSourceReader):
         from routing.routes.kafka import RouteLog
         from routing.routes.views import batches_of
 
-        assert isinstance(partition, MessageRange)  # noqa: S101 - it is one of ours
+        assert isinstance(partition, MessageRange)  # noqa: S101 - narrows the type
         rows = message_rows(
             RouteLog(self.bootstrap, self.topic), partition.partition, partition.start, partition.end
         )

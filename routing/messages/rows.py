@@ -1,4 +1,4 @@
-"""One record of `tbmq.msg.all` → one row of contracts.message_table, as `read_messages` makes it of columns."""
+"""Decodes records of `tbmq.msg.all` into rows of contracts.message_table, matching `read_messages`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _Value = TypeVar("_Value")
 
 
 def message_rows(log: RouteLog, partition: int, start: int, end: int) -> Iterator[dict[str, Any]]:
-    """The messages of a partition from `start` up to `end`, in their order; what is no message is passed over."""
+    """The messages in `[start, end)` of a partition, in order. Skips probes and invalid keys."""
     for record in log.records(partition, start, end):
         topic = _readable(h.text, "(key)", record.key())
         if topic and not topic.startswith(PROBE_KEY[0]):
@@ -69,7 +69,7 @@ def _property(name: str, value: bytes | None) -> dict[str, str | None]:
 
 
 def _routes(headers: list[tuple[str, bytes | None]]) -> list[dict[str, str]] | None:
-    # Only where it is the last header is it the gateway's; the router reads no other.
+    # Like the router, accept it only as the last header, where the gateway puts it.
     if not headers or headers[-1][0] != h.ROUTES:
         return None
     hits = _readable(decode_routes, headers[-1][1] or b"")
@@ -77,7 +77,7 @@ def _routes(headers: list[tuple[str, bytes | None]]) -> list[dict[str, str]] | N
 
 
 def _readable(read: Callable[..., _Value], *arguments: Any) -> _Value | None:
-    """What is read; None where it holds what it can't."""
+    """The decoded value; None if it is malformed."""
     try:
         return read(*arguments)
     except RecordError:

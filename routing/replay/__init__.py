@@ -1,10 +1,10 @@
-"""Replay and what-if: the router's plan over messages of the past, with the table of a chosen moment or a changed one.
+"""Replay and what-if analysis: routes past messages with a historical or modified subscription table.
 
 replay        the Python API, for notebooks
-records       messages of a range, from Kafka or the archive
-table         the table of a moment, with assumptions
+records       a range of messages, from Kafka or the archive
+table         the table at a point in time, with what-if changes
 destinations  the Kafka topics that a replay writes to
-run           a replay into Kafka topics, which goes on where it was ended
+run           a resumable replay into Kafka topics
 job           the command `python -m routing.replay`
 
 Nothing here writes to a Kafka topic that gateways read.

@@ -1,4 +1,4 @@
-"""The Kafka topics that a replay writes to: found beforehand, and created where they are missing."""
+"""Finds and creates a replay's destination topics before it writes."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from kafkaio.topics import create_topics
 from routing.routes.kafka import RouteLog
 
 _KEPT_MS = 7 * 86_400_000
-"""What was replayed is looked at by people, who take longer than gateways."""
+"""Long enough for people to inspect the result."""
 
 
 def destinations(records: DataFrame) -> set[str]:
-    """The Kafka topics that routed records lead to; reads all of them, but not what is in them."""
+    """The distinct destination topics of routed records. Scans all rows, but only that column."""
     return {row.topic for row in records.select("topic").distinct().collect()}
 
 

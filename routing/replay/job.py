@@ -1,4 +1,4 @@
-"""The command `python -m routing.replay`: route messages of the past once more, or tell who would get them, and why.
+"""The command `python -m routing.replay`: route past messages again, or list who would receive them and why.
 
 `sluicemq submit replay` runs it with spark-submit.
 """
@@ -34,14 +34,14 @@ from routing.routes.assumptions import Assumptions
 from routing.transforms.explained import explain_clients, explain_targets
 
 ENDED = "REPLAY ENDED"
-"""The line on standard output that tells that all is written."""
+"""Printed on standard output when everything is written."""
 
 _MAX_FILE_BYTES = 64 << 20  # about a million assumed subscriptions
 
 
 @dataclass(frozen=True)
 class Command:
-    """What the command line says."""
+    """The parsed command line."""
 
     request: ReplayRequest
     checkpoint: str | None
@@ -52,36 +52,49 @@ class Command:
 def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     """Read the command line."""
     parser = argparse.ArgumentParser(
-        prog="routing.replay", description="Route messages of the past once more, or tell who would get them."
+        prog="routing.replay", description="Route past messages again, or list who would receive them."
     )
     add_kafka_options(parser)
-    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="of the Kafka topics that are read")
-    parser.add_argument("--archive", metavar="DIR", help="take the messages from an archive instead of Kafka")
+    parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="prefix of the source Kafka topics")
+    parser.add_argument("--archive", metavar="DIR", help="read messages from an archive instead of Kafka")
     moment = "earliest, latest, a time with its zone, or offsets as JSON"
-    parser.add_argument("--start", default=EARLIEST, metavar="MOMENT", help=f"of the messages: {moment}")
-    parser.add_argument("--end", default=LATEST, metavar="MOMENT", help="of the messages, exclusive")
-    parser.add_argument("--as-of", default=LATEST, metavar="MOMENT", help="of the subscription table")
+    parser.add_argument("--start", default=EARLIEST, metavar="POSITION", help=f"start of the range: {moment}")
+    parser.add_argument("--end", default=LATEST, metavar="POSITION", help="end of the range (exclusive)")
+    parser.add_argument(
+        "--as-of", default=LATEST, metavar="POSITION", help="use the subscription table as of this position"
+    )
     parser.add_argument(
         "--incomplete",
         choices=("error", "allow"),
         default="error",
-        help="whether to take what compaction has left of the table as of that moment",
+        help="what to do if compaction may have removed subscriptions that existed at --as-of",
     )
-    row = "JSON, or @FILE with a line each"
+    row = "JSON, or @FILE with one object per line"
     parser.add_argument(
-        "--add", action="append", default=[], metavar="ROW", help=f"assume a subscription: {row}"
+        "--add", action="append", default=[], metavar="ROW", help=f"add a what-if subscription: {row}"
     )
-    parser.add_argument("--remove", action="append", default=[], metavar="ROW", help=f"assume it gone: {row}")
     parser.add_argument(
-        "--in-band", choices=("keep", "drop"), default="keep", help="routes that messages carry themselves"
+        "--remove", action="append", default=[], metavar="ROW", help=f"ignore a subscription: {row}"
+    )
+    parser.add_argument(
+        "--in-band",
+        choices=("keep", "drop"),
+        default="keep",
+        help="what to do with the routes in message headers",
     )
     what = parser.add_mutually_exclusive_group(required=True)
-    what.add_argument("--into", metavar="PREFIX", help="write routed records to Kafka topics of this prefix")
-    what.add_argument("--explain", metavar="DIR|-", help="tell who would get them: Parquet, or JSON lines")
-    parser.add_argument("--checkpoint", metavar="DIR", help="where a replay keeps its place; with --into")
+    what.add_argument(
+        "--into", metavar="PREFIX", help="write routed records to Kafka topics with this prefix"
+    )
+    what.add_argument(
+        "--explain", metavar="DIR|-", help="list the recipients as Parquet in DIR, or as JSON lines on stdout"
+    )
+    parser.add_argument(
+        "--checkpoint", metavar="DIR", help="directory for the replay's progress; required with --into"
+    )
     given = parse_configured(parser, arguments)
     if (given.into is None) != (given.checkpoint is None):
-        parser.error("--checkpoint belongs to --into, which needs it")
+        parser.error("--checkpoint and --into must be used together")
     try:
         for text in (given.start, given.end, given.as_of):
             Moment.parse(text)
@@ -106,11 +119,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Do what the command line says.
-
-    Returns:
-        0, or 1 with one sentence on standard error.
-    """
+    """Run the command. Returns 0, or 1 after printing the error on standard error."""
     command = parse_arguments(arguments)
     logging.getLogger("py4j").setLevel(logging.ERROR)
     request, source = command.request, KafkaTopics(command.request.source)
@@ -155,7 +164,7 @@ def _rows(given: Sequence[str]) -> list[dict[str, Any]]:
         for line in filter(str.strip, lines):
             row = json.loads(line)
             if not isinstance(row, dict):
-                raise ValueError(f'{line}: write an object such as {{"client_id": "c", "filter": "a/+"}}')
+                raise ValueError(f'{line}: expected an object such as {{"client_id": "c", "filter": "a/+"}}')
             found.append(row)
     return found
 

@@ -1,4 +1,4 @@
-"""Messages of a range, as `route()` takes them: from `tbmq.msg.all`, or from the archive that a sink has made of it."""
+"""Reads a range of messages for `route()`, from `tbmq.msg.all` or its archive."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import Column, DataFrame, SparkSession
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.archive import DELTA_CLASS, DELTA_LOG, DELTA_PACKAGE, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
@@ -19,7 +19,7 @@ from routing.moments import Moment, record_time
 from routing.records import source_options
 
 _SLACK = timedelta(days=1)
-"""The archive's dates may be of another zone than ours."""
+"""The archive's dates may be in another time zone."""
 
 
 def read_range(
@@ -29,7 +29,7 @@ def read_range(
     starts: Mapping[int, int],
     ends: Mapping[int, int],
 ) -> DataFrame:
-    """Records of `tbmq.msg.all` from some offsets up to others, by partition, as a batch."""
+    """Read an offset range of each partition of `tbmq.msg.all` as a batch."""
     options = source_options(bootstrap, topics) | {
         "startingOffsets": json.dumps({topics.publishes: starts}),
         "endingOffsets": json.dumps({topics.publishes: ends}),
@@ -38,10 +38,10 @@ def read_range(
 
 
 def read_archive(spark: SparkSession, path: str, start: Moment, end: Moment) -> DataFrame:
-    """Records of an archive between two moments: Kafka's columns, and `date` and `hour` to find them by.
+    """Read archived records between two positions: Kafka's columns, and the partition columns `date` and `hour`.
 
     Raises:
-        ReplayError: It is a table of Delta Lake, which this Spark has not.
+        ReplayError: It is a Delta Lake table, and Spark lacks the Delta package.
     """
     records = spark.read.format(_format(spark, path)).load(path)
     conditions = [~before(start), before(end)]
@@ -56,8 +56,8 @@ def read_archive(spark: SparkSession, path: str, start: Moment, end: Moment) -> 
 
 
 def _format(spark: SparkSession, path: str) -> ArchiveFormat:
-    """Parquet, or Delta Lake: read as Parquet, such a table would show what it has left out, too."""
-    session: Any = spark  # its bridge is the only way to Spark's file systems
+    """Detect the format. Reading a Delta Lake table as Parquet would include files that its log excludes."""
+    session: Any = spark  # Hadoop file systems are reachable only through py4j
     jvm = session._jvm
     log = jvm.org.apache.hadoop.fs.Path(path, DELTA_LOG)
     if not log.getFileSystem(session._jsc.hadoopConfiguration()).exists(log):
@@ -66,13 +66,13 @@ def _format(spark: SparkSession, path: str) -> ArchiveFormat:
         jvm.java.lang.Thread.currentThread().getContextClassLoader().loadClass(DELTA_CLASS)
     except Py4JJavaError:
         raise ReplayError(
-            f"{path} is a table of Delta Lake: give Spark the package {DELTA_PACKAGE} and its settings"
+            f"{path} is a Delta Lake table: start Spark with the package {DELTA_PACKAGE} and its settings"
         ) from None
     return ArchiveFormat.DELTA
 
 
 def before(moment: Moment) -> Column:
-    """Whether a record stands before a moment; for columns partition, offset, timestamp. A partition not named: no."""
+    """Whether a record (partition, offset, timestamp) precedes a position; false for an unlisted partition."""
     if moment.offsets is not None:
         return before_offsets(dict(moment.offsets))
     if moment.at_ms is not None:
@@ -82,7 +82,7 @@ def before(moment: Moment) -> Column:
 
 
 def before_offsets(ends: Mapping[int, int]) -> Column:
-    """Whether a record stands before its partition's offset; a partition without one: no."""
+    """Whether a record precedes its partition's end offset; false for an unlisted partition."""
     found = F.lit(False)
     for partition, end in sorted(ends.items()):
         found = found | ((F.col("partition") == partition) & (F.col("offset") < end))

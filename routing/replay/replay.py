@@ -30,29 +30,29 @@ from routing.transforms.in_band import drop_in_band
 from routing.transforms.messages import without_probes
 
 GENERATION = 0
-"""No generation of the router has this number; probes, the only ones to be told it, are not replayed anyhow."""
+"""No router uses this number. It would appear only in probe answers, and probes are not replayed."""
 
 
 @dataclass(frozen=True)
 class Replay:
-    """Messages and tables of one cluster. Nothing is read before a DataFrame is used, but offsets."""
+    """The messages and subscription tables of one cluster. Only offsets are read until a DataFrame is used."""
 
     spark: SparkSession
     kafka: Kafka = ""
     """Bootstrap servers, or a loaded connection; by default the servers in `kafka_config`."""
     topics: KafkaTopics = field(default_factory=KafkaTopics)
     archive: str | None = None
-    """Where to read messages from instead of Kafka: the folder of an archive."""
+    """An archive directory to read messages from instead of Kafka."""
     kafka_config: str | Path | None = None
     """A client.properties file with TLS and SASL settings; by default `SLUICEMQ_KAFKA_CONFIG`."""
 
     def messages(self, start: str = EARLIEST, end: str = LATEST) -> DataFrame:
-        """The records between two moments (routing.moments), as Spark's Kafka source gives them.
+        """The records between two positions (routing.moments), in the schema of Spark's Kafka source.
 
-        `read_messages` shows them with typed columns. From an archive they come in no order.
+        `read_messages` converts them to typed columns. Archived records are unordered.
 
         Raises:
-            MomentError: A moment is none, or not in the log.
+            MomentError: A position is malformed or outside the log.
         """
         first, last = Moment.parse(start), Moment.parse(end)
         if self.archive is not None:
@@ -64,17 +64,17 @@ class Replay:
     def table(
         self, as_of: str = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
     ) -> ChosenTable:
-        """The subscription table as of a moment, changed if you like.
+        """The subscription table at a point in time, with optional what-if changes.
 
         Args:
-            as_of: The moment, in the subscription log.
-            add: Subscriptions to assume: client_id, filter, node, and what else is wanted.
-            remove: Subscriptions to assume gone: client_id, filter.
-            is_part_enough: Whether to take what compaction has left of that moment; else that is an error.
+            as_of: A position in the subscription log.
+            add: Subscriptions to add: client_id, filter, node and any optional fields.
+            remove: Subscriptions to remove: client_id, filter.
+            is_part_enough: Accept a table that compaction may have left incomplete, instead of failing.
 
         Raises:
-            MomentError: The moment is none.
-            ChangeError: A change is none.
+            MomentError: The position is invalid.
+            ChangeError: A change is invalid.
         """
         kafka = self._connect(self.topics.subscriptions)
         return choose_table(self.spark, kafka, self.topics, as_of, assume(add, remove), is_part_enough)
@@ -85,10 +85,10 @@ class Replay:
         """The records that the router would write, under another prefix: topic, key, value, headers.
 
         Args:
-            records: What `messages` gives, or a part of it.
-            table: What `table` gives.
-            into: The names of the Kafka topics; not those that gateways read.
-            in_band: Whether in-band routes count (`replayed`).
+            records: The result of `messages`, or a subset.
+            table: The result of `table`.
+            into: The destination topics; must not be those that gateways read.
+            in_band: Whether to apply in-band routes (see `replayed`).
         """
         given = replayed(records, table.assumed, in_band)
         return route(
@@ -109,10 +109,10 @@ class Replay:
 
 
 def replayed(records: DataFrame, assumed: frozenset[str], in_band: bool) -> DataFrame:
-    """Records as a replay routes them: without probes, and with the in-band routes that count.
+    """Prepare records for a replay: remove probes, and the in-band routes that do not apply.
 
-    In-band routes are a part of what happened, so they count. Of filters that assumptions name they do not: about these
-    the changed table alone decides, or a subscription that is assumed gone would still get what was carried for it.
+    In-band routes were part of the original routing, so they normally apply. Those of filters with what-if changes are
+    dropped, or a removed subscription would still receive messages through them.
     """
     messages = without_probes(records)
     if not in_band:

@@ -1,9 +1,8 @@
-"""A replay into Kafka topics, which goes on where it was ended, with the same messages and the same table.
+"""A replay into Kafka topics that resumes with the same messages and the same table after an interruption.
 
-What was chosen is written down before anything is routed: offsets, and the table itself, for what Kafka knows of a
-moment becomes less. From Kafka it is an available-now query with a checkpoint, in steps of bounded size. From an
-archive it is one batch, because files have no order and consumers need one; begun again, it is written again, and
-consumers drop the repeats by their id.
+The offsets and the table are saved before routing starts, because compaction erodes the table's history. A replay from
+Kafka is a checkpointed available-now query with bounded batches. A replay from an archive is one batch, because the
+files must be sorted; a restart writes it all again, and consumers drop the duplicates by id.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ _WATCH_SECONDS = 0.5
 
 @dataclass(frozen=True)
 class ReplayRequest:
-    """What somebody wants replayed."""
+    """The parameters of a replay."""
 
     kafka: Kafka
     source: str
@@ -48,7 +47,7 @@ class ReplayRequest:
     """The prefix of those to write."""
     start: str
     end: str
-    """Moments (routing.moments)."""
+    """`start`, `end` and `as_of` are log positions (routing.moments)."""
     as_of: str
     assumptions: Assumptions = field(default_factory=Assumptions)
     archive: str | None = None
@@ -56,29 +55,31 @@ class ReplayRequest:
     is_part_enough: bool = False
 
     def written(self) -> dict[str, Any]:
-        """As it is written down; whoever goes on with it must want the same."""
+        """The stored form, which a resumed replay must match."""
         return vars(self) | {"kafka": None, "assumptions": self.assumptions.encode()}
 
 
 @dataclass(frozen=True)
 class ReplayFolder:
-    """Where a replay keeps what it has chosen, and its place."""
+    """Holds a replay's offset range, route table and checkpoint."""
 
     path: str
-    """A folder on a file system that is mounted here, and on the executors."""
+    """A directory mounted on the driver and the executors."""
 
     def choose(self, spark: SparkSession, request: ReplayRequest) -> dict[str, dict[str, int]]:
-        """The offsets that are replayed, `starts` and `ends`; chosen and written down once, with the table.
+        """The `starts` and `ends` offsets. The first call resolves and saves them, along with the table.
 
         Raises:
-            ReplayError: The folder is another replay's.
-            MomentError, RouteTableError: A moment is none, or can't be told.
+            ReplayError: The directory belongs to another replay.
+            MomentError, RouteTableError: A position is invalid or cannot be resolved.
         """
         file = Path(self.path) / _FILE
         if file.exists():
             found = json.loads(file.read_bytes())
             if found["request"] != request.written():
-                raise ReplayError(f"{self.path} is another replay's: name a folder of its own, or remove it")
+                raise ReplayError(
+                    f"{self.path} belongs to another replay: choose another directory, or remove it"
+                )
             return dict(found["offsets"])
         shutil.rmtree(Path(self.path) / _CHECKPOINT, ignore_errors=True)
         source = KafkaTopics(request.source)
@@ -93,7 +94,7 @@ class ReplayFolder:
         )
         table.routes.write.mode("overwrite").parquet(self.routes)
         table.routes.unpersist()
-        # Last and at once: a folder without it is as good as empty.
+        # Written last and atomically: without this file the directory counts as empty.
         temporary = file.with_suffix(".new")
         temporary.write_text(json.dumps({"request": request.written(), "offsets": offsets}))
         temporary.replace(file)
@@ -106,20 +107,22 @@ class ReplayFolder:
 
     @property
     def checkpoint(self) -> str:
-        """The query's."""
+        """The query's checkpoint directory."""
         return str(Path(self.path) / _CHECKPOINT)
 
 
 def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[str]:
-    """Replay, or go on with a replay; returns the Kafka topics that it leads to when all is written.
+    """Run or resume a replay to completion, and return its destination topics.
 
     Raises:
-        ReplayError: It would write to the topics that gateways read, or the folder is another replay's.
+        ReplayError: It would write to the topics that gateways read, or the directory belongs to another replay.
         KafkaNotReadyError: Kafka rejects a topic.
-        MomentError, RouteTableError: As `ReplayFolder.choose`.
+        MomentError, RouteTableError: See `ReplayFolder.choose`.
     """
     if request.into == request.source:
-        raise ReplayError(f"a replay into {request.into} would be delivered: choose another prefix")
+        raise ReplayError(
+            f"a replay into {request.into} would be delivered to clients: choose another prefix"
+        )
     place = ReplayFolder(folder)
     offsets = place.choose(spark, request)
     source, into = KafkaTopics(request.source), KafkaTopics(request.into)
@@ -148,7 +151,7 @@ def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[
 
 
 def _finish(query: StreamingQuery, topic: str, ends: Mapping[int, int]) -> None:
-    """Wait until all is written; what stands behind the range need not be read."""
+    """Wait until the range is written, then stop the query without reading the rest of the log."""
     try:
         while not query.awaitTermination(_WATCH_SECONDS):  # type: ignore[arg-type]
             progress = query.lastProgress
@@ -159,6 +162,6 @@ def _finish(query: StreamingQuery, topic: str, ends: Mapping[int, int]) -> None:
         query.stop()
 
 
-def _offsets(told: Any, topic: str) -> dict[int, int]:
-    found = json.loads(told) if isinstance(told, str) else told or {}
+def _offsets(reported: Any, topic: str) -> dict[int, int]:
+    found = json.loads(reported) if isinstance(reported, str) else reported or {}
     return {int(partition): offset for partition, offset in found.get(topic, {}).items()}

@@ -1,4 +1,4 @@
-"""The table that a replay routes by: as of a moment, and with assumptions if there are any."""
+"""A replay's subscription table: fixed at a point in time, with optional what-if changes."""
 
 from __future__ import annotations
 
@@ -19,22 +19,21 @@ from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
 
 Rows = DataFrame | Iterable[Mapping[str, Any]]
-"""Subscriptions to assume: a DataFrame of few rows, or dicts (routing.routes.assumptions.Assumptions.of)."""
+"""What-if subscriptions: a small DataFrame, or dicts (routing.routes.assumptions.Assumptions.of)."""
 
 
 @dataclass(frozen=True)
 class ChosenTable:
-    """A subscription table that does not change any more."""
+    """A subscription table at a fixed position."""
 
     routes: DataFrame
-    """contracts.route_table, without rows for probes; the version of what is only assumed is null. It is kept by Spark
-    once it was read: `routes.unpersist()` ends that."""
+    """contracts.route_table without probe rows; what-if rows have a null version. Cached until `routes.unpersist()`."""
     subscriptions: DataFrame
-    """contracts.message_table.SUBSCRIPTIONS_TABLE_DDL, as of the same moment; read anew each time."""
+    """contracts.message_table.SUBSCRIPTIONS_TABLE_DDL at the same position; not cached."""
     version: Mapping[int, int]
-    """The moment, by partition of `tbmq.client.subscriptions`."""
+    """The offset in each partition of `tbmq.client.subscriptions`."""
     assumed: frozenset[str]
-    """The filters that assumptions name."""
+    """The filters with what-if changes."""
 
     @property
     def shapes(self) -> list[Shape]:
@@ -50,11 +49,11 @@ def choose_table(
     assumptions: Assumptions = Assumptions(),  # noqa: B008 - it is frozen
     is_part_enough: bool = False,
 ) -> ChosenTable:
-    """Choose the table of a moment.
+    """Fix the table at a position. Possible loss through compaction is reported only when it is read.
 
     Raises:
-        MomentError: The moment is none, or not in the log.
-        RouteTableError: Kafka does not answer. (That compaction may have removed something is told when it is read.)
+        MomentError: The position is malformed or outside the log.
+        RouteTableError: Kafka does not answer.
     """
     register_sources(spark)
     moment = Moment.parse(as_of)
@@ -65,7 +64,7 @@ def choose_table(
         .option("topic_prefix", topics.prefix)
         .option("as_of", encode_offsets(version))
         .option("assume", assumptions.encode())
-        # What is the end now will be behind it soon, and nothing has been removed of it by then.
+        # The log may grow before it is read, but compaction will not have reached this offset by then.
         .option("incomplete", "allow" if is_part_enough or moment.end == LATEST else "error")
     )
     return ChosenTable(
@@ -77,16 +76,16 @@ def choose_table(
 
 
 def assume(add: Rows = (), remove: Rows = ()) -> Assumptions:
-    """Assumptions of rows, wherever they stand; the values of a DataFrame's nulls are the defaults.
+    """Build what-if changes from rows. Null fields take their defaults.
 
     Raises:
-        ChangeError: A row is nothing that a client could ask for.
+        ChangeError: A row is not a valid subscription.
     """
     return Assumptions.of(_dicts(add), _dicts(remove))
 
 
 def shapes_of_routes(routes: DataFrame) -> list[Shape]:
-    """The shapes that a route table has, in an order."""
+    """The distinct shapes of a route table, sorted."""
     found = routes.where("shape is not null").select("shape").distinct().collect()
     return [Shape.parse(text) for text in sorted(row.shape for row in found)]
 

@@ -1,7 +1,7 @@
-"""Assumptions: what-if changes to the subscription table, as the records that would have made them.
+"""What-if changes to the subscription table.
 
-An assumed subscription is a record behind the log's end, an assumed unsubscription a tombstone there. So a changed
-table is made in the same way as any other, whatever rules turn subscriptions into routes.
+An addition is treated as a record after the end of the log, and a removal as a tombstone, so a modified table is built
+by the same code as any other.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from routing.errors import ChangeError
 from routing.routes.changes import Latest
 
 NOWHERE = -1
-"""The offset of what stands in no log."""
+"""The offset of a what-if record."""
 _OPTIONAL = {
     "qos", "kind", "no_local", "retain_as_published", "retain_handling", "subscription_id", "target",
 }  # fmt: skip
@@ -37,35 +37,31 @@ _OPTIONAL = {
 
 @dataclass(frozen=True)
 class Assumptions:
-    """Some changes; of one subscription the last counts."""
+    """A list of changes; the last one for a subscription wins."""
 
     records: tuple[tuple[str, str | None], ...] = ()
-    """(key, value) as contracts.subscription_record has them, as text; None unsubscribes."""
+    """(key, value) of contracts.subscription_record, as text; None unsubscribes."""
 
     @classmethod
     def of(
         cls, add: Iterable[Mapping[str, Any]] = (), remove: Iterable[Mapping[str, Any]] = ()
     ) -> Assumptions:
-        """Make assumptions of rows; removals come first.
+        """Build changes from rows. Removals apply first.
 
         Args:
-            add: `client_id`, `filter` (as subscribed, with `$share/…` if it is shared), `node`, and of the others of
-                contracts.subscription_record.SubscriptionRecord what is wanted. `qos` is 1 by default.
+            add: `client_id`, `filter` (as subscribed, including any `$share/…`), `node`, and optionally other fields of
+                contracts.subscription_record.SubscriptionRecord. `qos` defaults to 1.
             remove: `client_id` and `filter`.
 
         Raises:
-            ChangeError: A field is missing, unknown, or nothing that a client could ask for.
+            ChangeError: A field is missing, unknown or invalid.
         """
         removed = [(_key(row, {"client_id", "filter"}), None) for row in remove]
         return cls((*removed, *(_added(row) for row in add)))
 
     @classmethod
     def parse(cls, text: str) -> Assumptions:
-        """Read what `encode` wrote.
-
-        Raises:
-            ChangeError: It is not of that form.
-        """
+        """The inverse of `encode`; raises `ChangeError` on malformed input."""
         try:
             found = tuple(
                 (str(key), None if value is None else str(value)) for key, value in json.loads(text)
@@ -75,7 +71,7 @@ class Assumptions:
                 if value is not None:
                     decode(key.encode(), value.encode())
         except (ValueError, TypeError, RecordError) as error:
-            raise ChangeError(f"the option assume is not what Assumptions.encode writes: {error}") from None
+            raise ChangeError(f"the option assume must come from Assumptions.encode: {error}") from None
         return cls(found)
 
     def encode(self) -> str:
@@ -84,11 +80,11 @@ class Assumptions:
 
     @property
     def filters(self) -> frozenset[str]:
-        """The filters that are named, without share prefix."""
+        """The affected filters, without the share prefix."""
         return frozenset(_plain(decode_key(key.encode())[1]) for key, _ in self.records)
 
     def of_partition(self, partition: int, partitions: int) -> Latest:
-        """Those that would stand in one partition of the log, which has so many."""
+        """The changes that belong to one of the log's `partitions`."""
         return {
             key.encode(): (NOWHERE, None if value is None else value.encode())
             for key, value in self.records
@@ -109,9 +105,9 @@ def _added(row: Mapping[str, Any]) -> tuple[str, str]:
         **{"qos": 1, **others},
     )
     if record.kind not in (NODE_KIND, DEVICE_KIND, APPLICATION_KIND):
-        raise ChangeError(f"{record.kind!r} is no kind of subscriber: write node, device or app")
+        raise ChangeError(f"{record.kind!r} is not a subscriber kind: use node, device or app")
     if record.qos not in (0, 1, 2):
-        raise ChangeError(f"{record.qos!r} is no QoS: write 0, 1 or 2")
+        raise ChangeError(f"{record.qos!r} is not a valid QoS: use 0, 1 or 2")
     if record.kind == APPLICATION_KIND and record.target is None:
         target = share_target(share.filter) if share else application_suffix(client_id)
         record = replace(record, target=target)
@@ -129,7 +125,7 @@ def _key(row: Mapping[str, Any], needed: set[str], optional: Iterable[str] = ())
         if "node" in needed:
             validate_node(str(row["node"]))
         if "\0" in str(row["client_id"]):
-            raise ChangeError(f"client id {row['client_id']!r} holds U+0000, which MQTT forbids")
+            raise ChangeError(f"client id {row['client_id']!r} contains U+0000, which MQTT forbids")
         return encode_key(str(row["client_id"]), canonical_filter(str(row["filter"]))).decode()
     except (TopicError, ContractError) as error:
         raise ChangeError(str(error)) from None

@@ -1,8 +1,7 @@
-"""Changes: records of `tbmq.client.subscriptions` → Arrow, the last record of each key.
+"""Converts records of `tbmq.client.subscriptions` to Arrow, keeping the last record of each key.
 
-Values are parsed by Arrow in one go; only when that fails is each one read as the contract says, to find those that no
-one can read. They count as gone, because compaction removes what stood under their key before: so the table does not
-depend on when Kafka compacts.
+Arrow parses the values in bulk. Only if that fails are they decoded individually to find the malformed ones. Those
+count as tombstones: compaction removes their key's earlier records, and the table must not depend on when it runs.
 """
 
 from __future__ import annotations
@@ -37,10 +36,10 @@ Latest = dict[bytes, tuple[int, bytes | None]]
 
 
 def read_changes(latest: Latest) -> tuple[pa.Table, int]:
-    """Make changes of records: the routes of contracts.route_table.routes_of, on columns.
+    """Convert records to route changes; the vectorized form of contracts.route_table.routes_of.
 
     Returns:
-        (rows of `CHANGES_SCHEMA`, number of records that nobody can read)
+        (rows of `CHANGES_SCHEMA`, number of malformed records)
     """
     puts = [(key, offset, value) for key, (offset, value) in latest.items() if value]
     gone = [(key, offset) for key, (offset, value) in latest.items() if not value]
@@ -75,7 +74,7 @@ def read_changes(latest: Latest) -> tuple[pa.Table, int]:
 
 
 def _routes(records: pa.Table) -> list[pa.Table]:
-    """What the subscriptions are routed by. Rows of kinds that this router does not know are left to those who do."""
+    """The routes of non-shared subscriptions. Unknown subscriber kinds get none."""
     is_device = pc.equal(records["kind"], DEVICE_KIND)
     is_application = pc.equal(records["kind"], APPLICATION_KIND)
     is_persistent = pc.or_(is_device, is_application)
@@ -87,7 +86,7 @@ def _routes(records: pa.Table) -> list[pa.Table]:
     routes = [to_nodes.select(CHANGES_SCHEMA.names).cast(CHANGES_SCHEMA)]
     of_devices = records.filter(pc.and_(persisted, is_device))
     if of_devices.num_rows:
-        # A subscription's key begins with the client's id; a record whose key does not was unreadable.
+        # The key starts with the client id; malformed keys are already excluded.
         clients = [key.partition(b"\0")[0].decode() for key in of_devices["key"].to_pylist()]
         routes.append(_to(of_devices, DEVICE, pa.array(clients, pa.string())))
     of_applications = records.filter(pc.and_(pc.and_(persisted, is_application), _has_target(records)))
@@ -116,7 +115,7 @@ def _to(records: pa.Table, kind: str, targets: pa.Array | pa.ChunkedArray) -> pa
 
 
 def _share_routes(records: pa.Table) -> pa.Table:
-    """One route for a group and filter, whoever the member is; for applications one for the filter alone."""
+    """One route per group and filter, regardless of the member; for applications, one per filter."""
     is_application = pc.equal(records["kind"], APPLICATION_KIND)
     is_known = pc.is_in(records["kind"], value_set=pa.array([NODE_KIND, DEVICE_KIND]))
     is_known = pc.or_(is_known, pc.and_(is_application, _has_target(records)))
@@ -131,7 +130,7 @@ def _share_routes(records: pa.Table) -> pa.Table:
 def shapes_of(filters: pa.ChunkedArray) -> pa.ChunkedArray:
     """The text of each filter's shape, null where it has no wildcard."""
     wild = pc.match_substring_regex(filters, "[+#]")
-    # Filters that differ in their literal levels only become one: few are left to be looked at one by one.
+    # Collapse filters that differ only in literal levels, so that Python sees few distinct values.
     skeletons = pc.replace_substring_regex(
         pc.if_else(wild, filters, pa.scalar(None, pa.string())), pattern="[^/+#]+", replacement="x"
     ).combine_chunks()
@@ -170,7 +169,7 @@ def _parse_one_by_one(records: list[tuple[bytes, bytes]]) -> tuple[pa.Table, int
             texts |= {"target": record.target}
             # Lone surrogates can be written in JSON, but not in UTF-8.
             pa.array(list(texts.values()), pa.string())
-            # Only whether it is above 0 matters here, and it may be a number that no column holds.
+            # Only QoS > 0 matters here, and the raw number could overflow the column.
             rows.append({**texts, "qos": int(record.qos > 0)})
         except (RecordError, UnicodeEncodeError):
             unreadable += 1

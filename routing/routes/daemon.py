@@ -1,7 +1,7 @@
 """The process that Spark forks its Python workers from (spark.python.daemon.module).
 
-It has loaded what the readers of the route table need. So a worker is ready as soon as it is forked, which counts at
-each batch's start because Spark ends workers that were idle for a minute; and all workers share that memory.
+It preloads the route table's readers, so workers share that memory and are ready as soon as they are forked. That
+matters at the start of each batch, because Spark stops workers that were idle for a minute.
 
 No thread may run before the fork: these imports start none.
 """

@@ -1,9 +1,9 @@
-"""`mqtt_routes` as Spark sees it.
+"""The Spark data source `mqtt_routes`.
 
     spark.dataSource.register(MqttRoutes)
     routes = spark.read.format("mqtt_routes").option("kafka", "127.0.0.1:9092").load()
 
-Spark calls `partitions` once for the life of a DataFrame, and each reader anew at the start of each batch: so the
+Spark calls `partitions` once for the life of a DataFrame, and each reader again at the start of each batch: so the
 DataFrame is live, as of the start of the batch that reads it.
 """
 
@@ -33,27 +33,26 @@ VIEWS = {
     "subscriptions": SUBSCRIPTIONS_TABLE_DDL,
     "changes": CHANGES_TABLE_DDL,
 }
-"""What the table can be seen as, and the columns of each view."""
+"""The schema of each view."""
 SHAPES_SEPARATOR = ";"
-"""Between the shapes in the option `shapes`."""
+"""Separates the entries of the option `shapes`."""
 
 
 class MqttRoutes(DataSource):
-    """The subscription table: as it is or was, as subscriptions, and as a stream of changes.
+    """The current or past subscription table, as routes, subscriptions or a stream of changes.
 
     Options:
         kafka: Bootstrap servers; by default those in `kafka_config`.
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         check_access: `false` skips the check of credentials and ACLs.
-        topic_prefix: Of the Kafka topics, by default `tbmq`.
+        topic_prefix: The Kafka topic prefix; by default `tbmq`.
         view: `routes` (contracts.route_table), `subscriptions` or `changes` (contracts.message_table).
-        snapshot_dir: Where this host keeps its snapshots, by default in the system's directory for temporary files.
-        shapes: The shapes that the reading plan looks for, joined by `;`. Without it the plan is taken to know all.
-        as_of: The table as of a moment (routing.moments); a partition's part is then fixed, not live.
-        assume: What-if changes (routing.routes.assumptions) on top of it.
-        incomplete: `allow` takes what compaction has left of that moment; else that is an error.
-        start, end: Of the view `changes`: from what moment, by default the earliest, to what moment, by default the
-            latest. A stream has no end.
+        snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
+        shapes: The shapes that the query matches, joined by `;`; by default all.
+        as_of: Fixes the table at a log position (routing.moments) instead of reading it live.
+        assume: What-if changes (routing.routes.assumptions).
+        incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
+        start, end: The range of the view `changes`; by default earliest to latest. A stream has no end.
     """
 
     @classmethod
@@ -62,7 +61,7 @@ class MqttRoutes(DataSource):
         return "mqtt_routes"
 
     def schema(self) -> str:
-        """That of the view."""
+        """The schema of the selected view."""
         return VIEWS[self._view]
 
     def reader(self, schema: StructType) -> DataSourceReader:
@@ -90,15 +89,11 @@ class MqttRoutes(DataSource):
         )
 
     def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
-        """A stream of changes.
-
-        Raises:
-            ValueError: Another view is asked for, which is no stream.
-        """
+        """A stream of changes; raises `ValueError` for any other view."""
         from routing.routes.readers import ChangesStreamReader
 
         if self._view != "changes":
-            raise ValueError('only changes are a stream: add .option("view", "changes")')
+            raise ValueError('only the changes view supports streaming: add .option("view", "changes")')
         return ChangesStreamReader(self._connect(), self._topics, schema, self._moment("start"))
 
     @property
@@ -131,7 +126,7 @@ class MqttRoutesReader(DataSourceReader):
         self._shapes = shapes
 
     def partitions(self) -> list[InputPartition]:
-        """One for each partition there is now."""
+        """One input partition per Kafka partition."""
         from routing.routes.kafka import RouteLog  # Only the processes that read need a Kafka client.
 
         count = RouteLog(self._bootstrap, self._topics.subscriptions).partitions()
@@ -146,5 +141,5 @@ class MqttRoutesReader(DataSourceReader):
 
 
 def default_snapshot_dir() -> Path:
-    """Where snapshots are kept when nobody says."""
+    """The snapshot directory to use if none is configured."""
     return Path(tempfile.gettempdir()) / "sluicemq-routes"

@@ -1,9 +1,8 @@
-"""One reading of one partition of the subscription table: snapshot + tail → rows and a version.
+"""Reads one partition of the subscription table: snapshot + tail → rows and a version.
 
-The order matters. The end offset is read first, the Kafka topics there are afterwards: a node creates its topic before
-it takes a client, and an application's before that may subscribe, which is also asked for what it shares; so a row
-before the end has its topic, or its target is gone. Kafka tells of a new topic with some delay; so for topics that are
-news, and only those, a reader looks again.
+The end offset must be read before the Kafka topics are listed. A node creates its downlink before accepting clients,
+and an application's own and shared-subscription topics before it may subscribe. So a row before that offset either has
+its topic, or its target is gone. Topic metadata can lag, so the listing is retried, but only for new targets.
 """
 
 from __future__ import annotations
@@ -48,15 +47,16 @@ ROUTES_SCHEMA = pa.schema(
 )
 """contracts.route_table.ROUTES_TABLE_DDL in Arrow."""
 REWRITE_SECONDS = 3600
-"""A snapshot with a tail is written anew after this time at the latest, long before tombstones are compacted away."""
+"""The age at which a snapshot with a tail is rewritten, long before tombstones are compacted away."""
 MERGE_ROWS = 1_000_000
-"""Changes that are gathered before they are merged, since each merge looks at the whole state: at 5 million rows a
-partition that is ten times less to do than for each block that is read. They take some 100 MB."""
+"""Changes buffered per merge (about 100 MB). Each merge scans the whole state, so at 5 million rows per partition this
+is a tenth of the work of merging every block.
+"""
 SECONDS_FOR_NEWS = 2.0
-"""How long a topic that was created may be unknown to a Kafka broker; some milliseconds, if nothing is overloaded."""
+"""How long a broker's metadata may lack a new topic; normally milliseconds."""
 
 _read_to: dict[Source, int] = {}
-"""How far this process has read each log, also where no snapshot tells it."""
+"""How far this process has read each log, even without a snapshot."""
 _log = logging.getLogger(__name__)
 
 
@@ -70,15 +70,15 @@ class RoutePartition:
     directory: Path
 
     def read(self) -> Snapshot:
-        """The state up to the end offset found now; its `offset` is that end."""
+        """The state up to the current end offset."""
         return self._read(self._source())
 
     def batches(self, shapes: Collection[str] | None) -> Iterator[pa.RecordBatch]:
-        """The rows of the route table, distinct, and the row that answers probes, as `ROUTES_SCHEMA`.
+        """The distinct routes and the row that answers probes, as `ROUTES_SCHEMA`.
 
         Args:
-            shapes: The shapes of the plan as text; the version told ends before the first row that they do not cover.
-                None where the plan looks for all.
+            shapes: The plan's shapes as text, or None for all. The reported version stops at the first row with
+                another shape.
         """
         source = self._source()
         now = self._read(source)
@@ -122,7 +122,7 @@ class RoutePartition:
             if known is None:
                 raise
             raise LogTruncatedError(
-                f"{error}; if Kafka has lost the end of that log for good, remove {source.path(self.directory)}"
+                f"{error}; if Kafka has permanently lost those records, remove {source.path(self.directory)}"
             ) from None
 
     def _read_tail(self, source: Source, known: Snapshot, end: int) -> Snapshot:
@@ -138,17 +138,17 @@ class RoutePartition:
             changed, unreadable = changed + changes.num_rows, unreadable + bad
         state = merge(state, pending)
         if unreadable:
-            _log.warning("%s: passed over %d unreadable records", source.topic, unreadable)
+            _log.warning("%s: skipped %d unreadable records", source.topic, unreadable)
         shapes, leads_to = distinct_values(state, "shape"), topics_of(state, self.topics)
         now = Snapshot(state, end, frozenset(shapes), frozenset(leads_to), frozenset(news & leads_to))
-        # To write is dear at a million rows, to read a short tail again is not.
+        # At a million rows, rereading a short tail is cheaper than writing a snapshot.
         due = changed > state.num_rows // 50 or time.time() - known.saved_at > REWRITE_SECONDS
         if due:
             snapshots.save(self.directory, source, now)
         return now
 
     def _missing_topics(self, now: Snapshot, source: Source) -> Callable[[pa.RecordBatch], pa.Array] | None:
-        """Tell the rows whose Kafka topic does not exist: a record for it would stop the router (I11); None: none."""
+        """A predicate for rows whose Kafka topic is missing and would block the router (I11); None if all exist."""
         until = time.monotonic() + SECONDS_FOR_NEWS
         while True:
             existing = self._log_of_routes().existing_topics()
@@ -156,14 +156,14 @@ class RoutePartition:
             if not missing & now.news:
                 break
             if time.monotonic() > until:
-                # Then it is no news at the next reading.
+                # Do not wait for these topics again on the next read.
                 snapshots.save(self.directory, source, replace(now, news=now.news - missing))
                 break
             time.sleep(0.1)
         if not missing:
             return None
         for log in missing & {self.topics.persisted, self.topics.shares}:
-            _log.warning("%s is missing: create it with `sluicemq topics`", log)
+            _log.warning("%s is missing: create it with `sluicemq topics create`", log)
         names = pa.array(sorted(missing), pa.string())
         return lambda rows: pc.is_in(destinations(rows, self.topics), value_set=names)
 

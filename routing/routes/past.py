@@ -1,15 +1,15 @@
-"""The subscription table as of a moment, from what the compacted log still has.
+"""Reconstructs a past subscription table from the compacted log.
 
-Kafka keeps each key's last record. What it may have removed of an older moment is a record that was the last one
-*then*, and has been replaced since. A reading proves that nothing of that kind is missing, in one of these ways:
+Compaction may have removed a record that was current at the requested position and was superseded later. Any of these
+conditions rules that out:
 
-* The moment is the log's end.
-* No offset is missing before the moment: nothing has been removed there.
-* Some key stands twice before the moment: compaction has not come so far, or it would have removed the older record. It
-  removes nothing but what was replaced before the place that it has come to.
-* All that came later is younger than the topic's `min.compaction.lag.ms`.
+* The position is the end of the log.
+* The offsets before the position have no gap.
+* A key occurs twice before the position. The cleaner has not got that far, or it would have removed the older record,
+  and it removes only records that were superseded before the offset it has reached.
+* All later records are younger than the topic's `min.compaction.lag.ms`.
 
-Else the table of that moment can't be told, and that is an error, unless whoever asks takes what is left.
+Otherwise the read fails, unless the caller accepts an incomplete table.
 """
 
 from __future__ import annotations
@@ -38,17 +38,17 @@ LAG_SETTING = "min.compaction.lag.ms"
 
 @dataclass(frozen=True)
 class Evidence:
-    """What a reading of the log before a moment has found."""
+    """The result of scanning the log up to a position."""
 
     records: int
     has_gap: bool
     """Whether an offset is missing."""
     has_pair: bool
-    """Whether a key stands there twice."""
+    """Whether a key occurs twice."""
 
     @property
     def is_proof(self) -> bool:
-        """Whether nothing can be missing, as this module says."""
+        """Whether the table is provably complete."""
         return self.has_pair or not self.has_gap
 
 
@@ -60,13 +60,13 @@ class PastPartition:
     topics: KafkaTopics
     partition: int
     end: int
-    """The moment: the first offset that is not part of it."""
+    """The position, as an exclusive offset."""
     is_proved: bool
-    """Whether it is known already that nothing is missing, or whoever asks takes what is left."""
+    """Skips the check: the table is known to be complete, or the caller accepts an incomplete one."""
     assumed: Latest
 
     def routes(self) -> Iterator[pa.RecordBatch]:
-        """Rows of the route table; the version of those that are only assumed is null. No row answers probes."""
+        """Rows of the route table, without a probe row. What-if rows have a null version."""
         state = self._proved(self._state)
         if self.assumed:
             state = merge(state, read_changes(self.assumed)[0])
@@ -100,10 +100,10 @@ class PastPartition:
         return found
 
     def _proved(self, read: Callable[[int], _Reading]) -> _Reading:
-        """What a reading gives, when it is proved that nothing was missing while it read.
+        """Call `read` and verify that its result is complete.
 
         Raises:
-            PastTableError: That can't be proved.
+            PastTableError: Completeness cannot be verified.
         """
         low, end = self._log.bounds(self.partition, self.end)
         if self.is_proved or self.end >= end or self._is_within_lag(end):
@@ -118,9 +118,9 @@ class PastPartition:
             before = after
         if not after.is_proof:
             raise PastTableError(
-                f"partition {self.partition} of {self.topics.subscriptions} was compacted, and whether also behind "
-                f"offset {self.end} can't be told: choose a later moment, or take what is left "
-                f"(incomplete=allow); a larger {LAG_SETTING} of that Kafka topic keeps more"
+                f"partition {self.partition} of {self.topics.subscriptions} was compacted, so the table as of "
+                f"offset {self.end} may be incomplete: choose a later position, or accept that "
+                f"(incomplete=allow); a larger {LAG_SETTING} on that topic keeps more history"
             )
         return found
 

@@ -1,4 +1,4 @@
-"""Readers of the views of `mqtt_routes` that are not the router's live table: of a moment, and of changes."""
+"""The readers of `mqtt_routes` for past tables and for changes."""
 
 from __future__ import annotations
 
@@ -33,21 +33,21 @@ class LogPart(InputPartition):
 
 @dataclass
 class PastReader(DataSourceReader):
-    """The table as of a moment, which is resolved once: however often it is read, its versions are the same."""
+    """Reads the table at a position that is resolved once, so every read has the same versions."""
 
     bootstrap: Kafka
     topics: KafkaTopics
     schema: StructType | None
-    """Of subscriptions; None where routes are asked for."""
+    """The schema of the view `subscriptions`; None for routes."""
     as_of: Moment
     assumptions: Assumptions
     is_part_enough: bool
 
     def partitions(self) -> list[InputPartition]:
-        """One for each partition there is now, and its part of the moment."""
+        """One input partition per Kafka partition, with its end offset."""
         log = RouteLog(self.bootstrap, self.topics.subscriptions)
         ends = self.as_of.resolve(log)
-        # What is the end now is whole now, and compaction does not come to what was just written.
+        # The table at the current end is complete, and compaction does not touch the newest records.
         return [
             LogPart(number, 0, end, self.is_part_enough or end >= log.bounds(number)[1])
             for number, end in ends.items()
@@ -55,7 +55,7 @@ class PastReader(DataSourceReader):
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition."""
-        assert isinstance(partition, LogPart)  # noqa: S101 - it is one of ours
+        assert isinstance(partition, LogPart)  # noqa: S101 - narrows the type
         count = RouteLog(self.bootstrap, self.topics.subscriptions).partitions()
         number = partition.partition
         assumed = self.assumptions.of_partition(number, count)
@@ -67,7 +67,7 @@ class PastReader(DataSourceReader):
 
 @dataclass
 class ChangesReader(DataSourceReader):
-    """The log itself, from one moment to another."""
+    """Reads the subscription log between two positions."""
 
     bootstrap: Kafka
     topics: KafkaTopics
@@ -76,7 +76,7 @@ class ChangesReader(DataSourceReader):
     end: Moment
 
     def partitions(self) -> list[InputPartition]:
-        """One for each partition there is now."""
+        """One input partition per Kafka partition."""
         log = RouteLog(self.bootstrap, self.topics.subscriptions)
         starts, ends = self.start.resolve(log), self.end.resolve(log)
         return [LogPart(number, starts[number], ends[number]) for number in starts]
@@ -87,7 +87,7 @@ class ChangesReader(DataSourceReader):
 
 
 class ChangesStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
-    """The log as it grows. Its offsets, as Spark keeps them: partition, as text → the first offset not read."""
+    """Streams the subscription log. Spark's offsets map each partition, as text, to the next offset to read."""
 
     def __init__(self, bootstrap: Kafka, topics: KafkaTopics, schema: StructType, start: Moment) -> None:
         self._bootstrap, self._topics, self._schema, self._start = bootstrap, topics, schema, start
@@ -98,17 +98,17 @@ class ChangesStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         return _as_text(self._start.resolve(self._log))
 
     def latestOffset(self, start: dict[str, int], limit: ReadLimit) -> dict[str, int]:  # noqa: ARG002, N802
-        """The log's end, or where all that was there at the start of an available-now query ends."""
+        """The current end offsets, or those at the start of an available-now query."""
         if self._goal is not None:
             return self._goal
         return self._ends(start)
 
     def prepareForTriggerAvailableNow(self) -> None:  # noqa: N802 - Spark's name.
-        """Note what is there now."""
+        """Fix the end offsets."""
         self._goal = self._ends({})
 
     def partitions(self, start: dict[str, int], end: dict[str, int]) -> list[InputPartition]:
-        """One for each partition that has something new; one that is new itself is read from its beginning."""
+        """One input partition per Kafka partition with new records. An added partition is read from its start."""
         return [
             LogPart(int(number), start.get(number, 0), offset)
             for number, offset in end.items()

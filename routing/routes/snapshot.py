@@ -1,7 +1,7 @@
-"""Snapshots: the state of one partition as a file on this host, so that an unchanged table costs next to nothing.
+"""Caches the state of a partition in a local file, so that reading an unchanged table is cheap.
 
-A snapshot is a cache and nothing more: where it is missing, unreadable, of another Kafka topic or too old, the
-partition is read from its beginning. It is read through a memory map: all readers on a host share its pages.
+If a snapshot is missing, unreadable, too old or from another Kafka topic, the partition is read from its start.
+Snapshots are memory-mapped, so all readers on a host share their pages.
 """
 
 from __future__ import annotations
@@ -19,12 +19,13 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from routing.routes.table import BLOCK_ROWS, STATE_SCHEMA
 
 FORMAT = 4
-"""Raised when the file changes; files of another format are passed over."""
+"""Increment when the format changes; files of other formats are ignored."""
 STREAM_ROWS = BLOCK_ROWS
 """Rows in a record batch."""
 STALE_SECONDS = 12 * 3600
-"""A tombstone that came after a snapshot is kept for a day (contracts.kafka_topics), so a snapshot whose tail was not
-looked at for long may miss it. Half of that leaves room for clocks."""
+"""Tombstones are retained for a day (contracts.kafka_topics), so an older snapshot could miss one. Half of that allows
+for clock skew.
+"""
 _META = b"sluicemq"
 
 _log = logging.getLogger(__name__)
@@ -32,7 +33,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Source:
-    """Which log a snapshot is of."""
+    """Identifies the partition that a snapshot belongs to."""
 
     cluster: str
     """Kafka's cluster id."""
@@ -42,30 +43,30 @@ class Source:
     partition: int
 
     def path(self, directory: Path) -> Path:
-        """Where its snapshot is."""
+        """The snapshot's path."""
         return directory / self.cluster / self.topic / f"{self.partition}-{self.topic_id}.arrow"
 
 
 @dataclass(frozen=True)
 class Snapshot:
-    """A state, and how far it goes."""
+    """A partition's state at an offset."""
 
     state: pa.Table
     """Rows of `STATE_SCHEMA`."""
     offset: int
-    """All of the log before this offset is in it."""
+    """The state includes every record before this offset."""
     shapes: frozenset[str]
     """The distinct shapes of its rows."""
     topics: frozenset[str]
-    """The Kafka topics that its rows lead to."""
+    """The target topics of its rows."""
     news: frozenset[str] = frozenset()
-    """Those of them that no reader has found missing yet: whoever does looks again for a while."""
+    """Targets not yet confirmed missing. A reader that cannot find one retries briefly."""
     saved_at: float = 0.0
     """When it was written, or last found to be up to date; seconds since 1970."""
 
 
 def load(directory: Path, source: Source) -> Snapshot | None:
-    """Read a snapshot; None where there is none that can be used."""
+    """Read a snapshot; None if there is no usable one."""
     path = source.path(directory)
     try:
         saved_at = path.stat().st_mtime
@@ -88,7 +89,7 @@ def load(directory: Path, source: Source) -> Snapshot | None:
 
 
 def save(directory: Path, source: Source, snapshot: Snapshot) -> None:
-    """Write a snapshot: whole or not at all. A directory that cannot be written costs time, not correctness."""
+    """Write a snapshot atomically. A failure is only logged: it costs time, not correctness."""
     path = source.path(directory)
     meta = {
         "format": FORMAT,
@@ -104,14 +105,12 @@ def save(directory: Path, source: Source, snapshot: Snapshot) -> None:
         handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=".")
         os.close(handle)
         with pa.OSFile(temporary, "wb") as file, pa.ipc.new_file(file, schema) as writer:
-            # Merging leaves blocks of all sizes. Put together one by one, so that the table is not there twice.
+            # Merging leaves uneven chunks. Combine them slice by slice to avoid copying the whole table.
             for start in range(0, snapshot.state.num_rows, STREAM_ROWS):
                 writer.write_table(snapshot.state.slice(start, STREAM_ROWS).combine_chunks())
         Path(temporary).replace(path)
     except OSError as error:
-        _log.warning(
-            "no snapshot in %s, so the next reading starts from the beginning: %s", path.parent, error
-        )
+        _log.warning("Cannot write a snapshot in %s; the log will be read again: %s", path.parent, error)
         if temporary is not None:
             Path(temporary).unlink(missing_ok=True)
 

@@ -28,15 +28,15 @@ STATE_SCHEMA = pa.schema(
 """One row for each route of each live subscription (contracts.route_table.routes_of): one or two.
 
 * `key`: the record's key, client id + U+0000 + filter as subscribed.
-* `offset`: where its last record stands.
+* `offset`: the offset of its last record.
 * `route_key`, `shape`, `kind`, `node`: as in contracts.route_table.
-* `first`: true for exactly one row of each (route_key, kind, node); of `node` and `node0` to one node for `node` only,
-  which says more.
+* `first`: true for exactly one row of each (route_key, kind, node); if a node has both `node` and `node0`, only for
+  `node`, which covers both.
 """
 CHANGES_SCHEMA = pa.schema([*list(STATE_SCHEMA)[:-1], ("live", pa.bool_())])
-"""What a part of the log says: each key's routes, or one row whose `live` is false where it is gone or has none."""
+"""The changes in a log range: each key's routes, or one row with `live` false if it was deleted or has none."""
 BLOCK_ROWS = 65_536
-"""Rows that are looked at together: large enough that a block's fixed cost vanishes, small enough (some MB) to copy."""
+"""Rows per block: enough to amortize the fixed cost, and few enough (several MB) to copy cheaply."""
 ROUTE_COLUMNS = ("route_key", "kind", "node")
 
 
@@ -46,7 +46,7 @@ def empty_state() -> pa.Table:
 
 
 def supersede(changes: pa.Table, newer: pa.Table) -> pa.Table:
-    """Changes and newer ones as changes: of a key that has newer ones, only these count."""
+    """Combine two sets of changes; for a key in both, the newer rows win."""
     if changes.num_rows == 0:
         return newer
     replaced = pc.is_in(changes["key"], value_set=_plain(newer["key"]))
@@ -54,9 +54,9 @@ def supersede(changes: pa.Table, newer: pa.Table) -> pa.Table:
 
 
 def merge(state: pa.Table, changes: pa.Table) -> pa.Table:
-    """The state after some changes, in which a key's rows are all that it has. Others keep their `first`.
+    """Apply changes, each replacing all rows of its key. Unaffected routes keep their `first`.
 
-    What is not touched is not copied: a short tail costs a large table, which its readers share, next to no memory.
+    Untouched blocks are not copied, so a short tail on a large shared table needs almost no memory.
     """
     if changes.num_rows == 0:
         return state
@@ -73,7 +73,7 @@ def merge(state: pa.Table, changes: pa.Table) -> pa.Table:
 
 
 def _kept(rows: pa.Table, mask: pa.ChunkedArray) -> pa.Table:
-    """As `filter`, but blocks that are kept whole stay where they are, be it in a file's pages."""
+    """Like `filter`, but without copying blocks that are kept whole, which may be memory-mapped."""
     kept, start = [], 0
     for batch in rows.to_batches(BLOCK_ROWS):
         wanted = mask.slice(start, batch.num_rows)
@@ -87,7 +87,7 @@ def _kept(rows: pa.Table, mask: pa.ChunkedArray) -> pa.Table:
 def mark_first(rows: pa.Table) -> pa.Table:
     """Append `first` to the other columns of a state."""
     count = rows.num_rows
-    # A `node0` counts as a `node` that comes behind all others.
+    # Rank a `node0` row after all `node` rows of the same route.
     is_lesser = pc.equal(rows["kind"], NODE0)
     kind = pc.if_else(is_lesser, NODE, rows["kind"])
     numbers = pc.add(pa.array(range(count), pa.int64()), pc.if_else(is_lesser, count, 0))
@@ -97,12 +97,12 @@ def mark_first(rows: pa.Table) -> pa.Table:
 
 
 def distinct_values(state: pa.Table, column: str) -> set[str]:
-    """The values of a column but null."""
+    """The distinct non-null values of a column."""
     return set(state[column].unique().drop_null().to_pylist())
 
 
 def destinations(rows: pa.Table | pa.RecordBatch, topics: KafkaTopics) -> pa.Array | pa.ChunkedArray:
-    """The Kafka topic that each row of a state or of changes leads to; null for one that leads nowhere."""
+    """The target topic of each row of a state or of changes; null if it has none."""
     kind = rows.column("kind")
     prefix = pc.if_else(pc.equal(kind, APP), topics.application_prefix, topics.downlink_prefix)
     prefix = pc.if_else(pc.equal(kind, APPSHARE), topics.application_share_prefix, prefix)
@@ -112,8 +112,8 @@ def destinations(rows: pa.Table | pa.RecordBatch, topics: KafkaTopics) -> pa.Arr
 
 
 def topics_of(rows: pa.Table, topics: KafkaTopics) -> set[str]:
-    """The Kafka topics that a state or changes lead to."""
-    # Names are made of the few targets there are, not of each row.
+    """The distinct target topics of a state or of changes."""
+    # Build one name per target instead of one per row.
     leads_to = rows.select(["kind", "node"]).group_by(["kind", "node"]).aggregate([])
     return set(destinations(leads_to, topics).unique().drop_null().to_pylist())
 

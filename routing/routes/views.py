@@ -22,7 +22,7 @@ SUBSCRIBED, UNSUBSCRIBED = "subscribed", "unsubscribed"
 
 
 def subscription_rows(past: PastPartition) -> Iterator[dict[str, Any]]:
-    """The subscriptions of a partition as of a moment; records that nobody can read are passed over."""
+    """A partition's subscriptions at a position. Skips malformed records."""
     for key, (offset, value, at_ms) in past.latest().items():
         try:
             record = decode(key, value or b"")
@@ -34,9 +34,9 @@ def subscription_rows(past: PastPartition) -> Iterator[dict[str, Any]]:
 
 
 def change_rows(log: RouteLog, partition: int, start: int, end: int) -> Iterator[dict[str, Any]]:
-    """The records of a partition from `start` up to `end`, in their order.
+    """The changes in `[start, end)` of a partition, in order.
 
-    What nobody can read counts as gone, as in the table; what has no key that names a subscription is passed over.
+    A malformed value counts as an unsubscribe, as in the table. Records with a malformed key are skipped.
     """
     for message in log.records(partition, start, end):
         key, value = message.key(), message.value()

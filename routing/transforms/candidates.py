@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.publish_record import ROUTES_DDL
 from contracts.topics import Shape
@@ -15,12 +15,11 @@ _HIT_DDL = ROUTES_DDL.removeprefix("array<").removesuffix(">")
 
 
 def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFrame:
-    """Add topic, hits → topic, filter, route_key, hit_kind, node; all other columns stay, `hits` goes.
+    """Expand topic, hits → topic, filter, route_key, hit_kind, node. Drops `hits` and keeps the other columns.
 
-    One row in; out come one row for the topic itself, one for each shape (its filter null where the topic does not fit
-    it) and one for each hit of the `routes` header. A hit carries its kind and node and has a null route key, so the
-    join leaves it alone; all others have a null node. A route that is both a hit and in the table comes twice, and the
-    consumer drops the second.
+    Each message yields a row for its topic, one per shape (with a null filter if the topic does not fit), and one per
+    in-band route. An in-band row has a kind, a node and a null route key, so the join passes it through; the others
+    have a null node. A route that is both in-band and in the table yields a duplicate, which the consumer drops.
     """
     compiled, generic = split_shapes(shapes)
     levels = F.col("levels")
@@ -31,7 +30,7 @@ def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFra
     hits = F.coalesce("hits", F.array().cast(ROUTES_DDL))
     kept = [name for name in publishes.columns if name != "hits"]
     found = F.col("found")
-    # A column of its own: Spark does not find common parts inside an explode, and would split once for each level.
+    # A separate column: Spark does not eliminate common subexpressions in an explode, and would split once per level.
     split = publishes.select(*kept, "hits", F.split("topic", "/").alias("levels"))
     return split.select(*kept, F.explode(F.concat(*candidates, hits)).alias("found")).select(
         *kept,
@@ -43,6 +42,6 @@ def explode_candidates(publishes: DataFrame, shapes: Sequence[Shape]) -> DataFra
 
 
 def _candidate(key: Column) -> Column:
-    """A candidate in the form of a hit without a node, so that one explode does for both."""
+    """A candidate typed as a hit without a node, so that one explode handles both."""
     nothing = F.lit(None).cast("string")
     return F.struct(key.alias("filter"), nothing.alias("kind"), nothing.alias("node")).cast(_HIT_DDL)

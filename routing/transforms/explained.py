@@ -1,11 +1,11 @@
-"""Who would get a message, and why: the router's own join, as a table for people."""
+"""Explains who would receive a message and why, using the router's own join."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 from contracts.record_sizes import (
@@ -23,17 +23,17 @@ TABLE, ASSUMED, IN_BAND = "table", "assumed", "in-band"
 
 
 def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shape]) -> DataFrame:
-    """Tell the targets of messages: one row for each (message, filter, kind, target).
+    """List the targets of messages: one row per (message, filter, kind, target).
 
     → partition, offset, topic, publisher, published_qos, filter, kind, target, origin, table_partition, table_version.
 
-    A route that is both in the table and in-band is one row, of the table. `node0` stands as `node`: which of the two
-    it is says nothing about this message. Messages that nobody would get have no row.
+    A route that is both in the table and in-band yields one row, with the table as its origin. `node0` is reported as
+    `node`, since both deliver a matching message alike. Messages without recipients have no row.
 
     Args:
-        records: As Spark's Kafka source gives them with `includeHeaders`, or the archive; probes among them get rows.
+        records: From Spark's Kafka source with `includeHeaders`, or the archive. Probes are not filtered out.
         routes: The route table (contracts.route_table).
-        shapes: The shapes to look for.
+        shapes: The filter shapes to match.
     """
     found = join_routes(
         explode_candidates(read_publishes(records, limit=LARGEST_RECORD_BYTES), shapes), routes
@@ -52,7 +52,7 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
         "table_partition",
         "table_version",
     )
-    # Nulls do not count: what is in the table says so, whatever is also in-band.
+    # `max` ignores nulls, so a table route takes precedence over an in-band one.
     once = named.groupBy(*message, "filter", "kind", "target").agg(
         F.max("table_partition").alias("table_partition"), F.max("table_version").alias("table_version")
     )
@@ -69,19 +69,19 @@ def explain_targets(records: DataFrame, routes: DataFrame, shapes: Sequence[Shap
 
 
 def explain_clients(targets: DataFrame, subscriptions: DataFrame) -> DataFrame:
-    """Tell the clients behind targets: one row for each (message, filter, target, client), or one without a client.
+    """Resolve targets to clients: one row per (message, filter, target, client), or one without a client.
 
     → the columns of `explain_targets`, then client_id, share_group, qos, no_local.
 
-    * `client_id` is null where no subscription that the table has explains the target: it came in-band and is newer.
-    * `qos`: at which it would be delivered, the lesser of what was published and what was granted.
-    * Of a share group all members have rows, and one of them would get the message. A client that holds several filters
-      that match has a row for each, and would get one message.
-    * A client that asked not to get what it published itself has no row for that.
+    * `client_id` is null if no subscription explains the target, as for an in-band route newer than the table.
+    * `qos` is the delivery QoS: the lower of the published and the granted QoS.
+    * Every member of a share group has a row, although only one would receive the message. A client with several
+      matching filters has a row for each, but would receive one message.
+    * A No Local subscriber has no row for its own messages.
 
     Args:
-        targets: What `explain_targets` gives.
-        subscriptions: contracts.message_table.SUBSCRIPTIONS_TABLE_DDL, as of the same moment as the routes.
+        targets: The result of `explain_targets`.
+        subscriptions: contracts.message_table.SUBSCRIPTIONS_TABLE_DDL, at the same position as the routes.
     """
     holders = subscriptions.select(
         F.col("filter").alias("held_filter"),
@@ -110,6 +110,6 @@ def explain_clients(targets: DataFrame, subscriptions: DataFrame) -> DataFrame:
 
 
 def _lane(kind: Column | str) -> Column:
-    """Kinds, of which `node0` is the same way as `node`."""
+    """The route kind, with `node0` mapped to `node`."""
     column = F.col(kind) if isinstance(kind, str) else kind
     return F.when(column == NODE0, NODE).otherwise(column)

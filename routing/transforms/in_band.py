@@ -1,24 +1,24 @@
-"""In-band routes of a replay: which of those that gateways wrote into messages still count."""
+"""Removes in-band routes from records for a replay."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 from routing.columns.headers import HEADERS_DDL, in_band_routes, publisher_headers
 
 
 def drop_in_band(records: DataFrame, filters: Collection[str] | None = None) -> DataFrame:
-    """Take in-band routes out of records: headers → headers; all other columns and all rows stay.
+    """Remove in-band routes from `headers`, keeping all rows and other columns.
 
-    A header of routes that nobody can read is left alone, as the router leaves it alone.
+    A malformed `routes` header stays unchanged; the router ignores it.
 
     Args:
-        records: As Spark's Kafka source gives them with `includeHeaders`, or the archive.
-        filters: Only the routes of these; None takes all of them out.
+        records: From Spark's Kafka source with `includeHeaders`, or the archive.
+        filters: The filters whose routes are removed; None for all.
     """
     headers = F.col("headers")
     hits = in_band_routes(headers)

@@ -1,9 +1,9 @@
-"""Messages: what is read from `tbmq.msg.all`, for people and their queries; the router's plan has `read_publishes`."""
+"""Decodes `tbmq.msg.all` into typed columns for analysis. The router uses `read_publishes` instead."""
 
 from __future__ import annotations
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts import headers as h
 from contracts.message_table import HIGHEST_AT_MS
@@ -22,13 +22,13 @@ _UINT32 = 0xFFFF_FFFF
 
 
 def read_messages(records: DataFrame) -> DataFrame:
-    """Show records as messages: key, value, headers, partition, offset, timestamp → contracts.message_table.
+    """Decode records: key, value, headers, partition, offset, timestamp → contracts.message_table.
 
-    One row in, at most one row out. Dropped: what is no message, for its key is null, empty, malformed, or a probe's.
-    Headers that hold what they can't become null. Batch and stream alike; any other columns go.
+    Drops probes, records with a null, empty or malformed key, and all other columns. Malformed headers become null.
+    Works on batches and streams.
 
     Args:
-        records: As Spark's Kafka source gives them with `includeHeaders`, or the archive.
+        records: From Spark's Kafka source with `includeHeaders`, or the archive.
     """
     topic = F.col("key").cast("string")
     is_message = (
@@ -72,10 +72,10 @@ def read_messages(records: DataFrame) -> DataFrame:
 
 
 def without_probes(records: DataFrame) -> DataFrame:
-    """Leave out the probes of gateways and router; columns and all other rows stay."""
+    """Filter out probes and markers."""
     return records.where(~F.coalesce(_is_probe(F.col("key").cast("string")), F.lit(False)))
 
 
 def _is_probe(topic: Column) -> Column:
-    """Whether a key begins as no topic can, and probes' do."""
+    """Whether a key has the probe prefix, which no MQTT topic can have."""
     return F.startswith(topic, F.lit(PROBE_KEY[0]))

@@ -1,11 +1,11 @@
-"""Publishes: what is read from `tbmq.msg.all`, as the plan wants it."""
+"""Decodes the parts of a `tbmq.msg.all` record that routing needs."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES
 from contracts.record_sizes import (
@@ -15,7 +15,7 @@ from contracts.topics import MAX_TOPIC_BYTES
 from routing.columns.headers import header_bytes, in_band_routes, known_headers, publisher_headers
 
 _OVERHEAD_BYTES = 4096
-"""For Kafka's own framing of a batch and a record, the id and a probe's answer; a few hundred bytes in truth."""
+"""Allowance for Kafka's batch and record framing, the id and probe answer headers; they take a few hundred bytes."""
 
 
 def read_publishes(
@@ -24,18 +24,16 @@ def read_publishes(
     kept: Sequence[str] = (),
     limit: int = MAX_ROUTED_RECORD_BYTES,
 ) -> DataFrame:
-    """Take records apart: key, value, headers, partition, offset → topic, value, headers, partition, offset, hits.
+    """Decode records: key, value, headers, partition, offset → topic, value, headers, partition, offset, hits.
 
-    One row in, at most one row out. Dropped: a null, empty or malformed key, which is no topic; a record that could not
-    be written again with a filter, an id and a client id more (I11). A null value becomes an empty one, null headers
-    become none.
+    Drops records with a null, empty or malformed key, and those that would be too large with a filter, an id and a
+    client id added (I11). Null values and headers become empty.
 
     Args:
-        records: As Spark's Kafka source gives them with `includeHeaders`.
-        exact_guard: Also count what headers take. It costs time on every message, and what comes in through
-            `tbmq.msg.all` with the settings of the contracts is never too large; only compression by a foreign
-            producer can make it so.
-        kept: Columns of the source that stay as well.
+        records: From Spark's Kafka source with `includeHeaders`.
+        exact_guard: Count the headers too, at a cost for every message. With the topic settings in the contracts, only
+            a record compressed by a third-party producer can be too large.
+        kept: Source columns to pass through.
         limit: The largest record that the destination topics accept, in bytes.
     """
     topic = F.col("key").cast("string")

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.application_shares import MAX_TARGET, TARGET_PATTERN
 from contracts.kafka_topics import NODE_ID_PATTERN, KafkaTopics
@@ -35,22 +35,22 @@ def address_records(
     kafka_topics: Collection[str] = (),
     backlog: Backlog | None = None,
 ) -> DataFrame:
-    """Make records of targets: one row in, at most one row out → topic, key, value, headers.
+    """Build the Kafka record for each target → topic, key, value, headers.
 
-    What goes to a node is written to its downlink, and what goes to an APPLICATION to its own Kafka topic, or to the
-    entity that such clients share, keyed by source partition; what goes to a persistent DEVICE to the persisted log,
-    keyed by client id: the default partitioner keeps each client's messages in one partition, in order. What goes to a
-    share group is written to the log of shares, keyed by group and filter, which is its `filter` too. Dropped: a node,
-    or an application's suffix, that is no valid node id, or an entity's target that is none, which would make no Kafka
-    topic, a client id or group that cannot be, and what goes to a Kafka topic in quarantine.
+    * Node: its downlink, keyed by source partition.
+    * APPLICATION: its own topic or a shared-subscription topic, keyed by source partition.
+    * Persistent DEVICE: the persisted log, keyed by client id, which keeps a client's messages in order.
+    * Share group: the share log, keyed by `$share/group/filter`, which is also its `filter` header.
+
+    Drops rows whose target is quarantined, forms no valid Kafka topic name, or is an invalid client id or group.
 
     Args:
         targets: topic, value, headers, partition, offset, filter, node, kind, table_partition, table_version.
         topics: The names of the Kafka topics.
-        generation: The router's generation, which answers to probes tell.
+        generation: The router's generation, reported in probe answers.
         quarantine: Kafka topics that are missing or unavailable; writing there would stop the query (I11).
-        has_rules: Whether some messages were made by rules, under source partitions of their own.
-        kafka_topics: Those of the user's that rules write to, keyed by the message's topic.
+        has_rules: Whether rules derive messages, which have virtual source partitions.
+        kafka_topics: External topics that rules write to, keyed by MQTT topic.
         backlog: Limits older messages to the Kafka topics that lack them.
     """
     answer = F.when(
@@ -62,7 +62,7 @@ def address_records(
     name = F.col("topic")
     if kafka_topics:
         name = F.when(is_kafka, F.ltrim(name, F.lit("\0"))).otherwise(name)
-    # What a rule made takes the way of what it was made of: one task writes both, in order.
+    # A derived message is keyed like its original: one task writes both, in order.
     source = F.col("partition") % RULE_STRIDE if has_rules else F.col("partition")
     shared = F.concat(F.lit(SHARE_PREFIX), F.col("node"), F.lit("/"), F.col("filter"))
     filter = F.when(is_share, shared).otherwise(F.col("filter"))
@@ -72,14 +72,14 @@ def address_records(
         routed_headers(name, F.col("partition"), F.col("offset"), filter),
     )
     is_device = F.col("kind") == DEVICE
-    # A longer key could make the record larger than what Kafka takes.
+    # A longer key could exceed Kafka's record size limit.
     is_client = F.octet_length("node").between(1, MAX_TOPIC_BYTES)
     is_group = is_client & (F.octet_length(shared) <= MAX_TOPIC_BYTES)
     is_node = F.col("node").rlike(f"^(?:{NODE_ID_PATTERN})\\z")
-    is_entity = F.col("kind") == APPSHARE
+    is_app_share = F.col("kind") == APPSHARE
     is_target = (F.length("node") <= MAX_TARGET) & F.col("node").rlike(f"^(?:{TARGET_PATTERN})\\z")
     is_possible = (
-        F.when(is_device, is_client).when(is_share, is_group).when(is_entity, is_target).otherwise(is_node)
+        F.when(is_device, is_client).when(is_share, is_group).when(is_app_share, is_target).otherwise(is_node)
     )
     way, key = F.when(is_device, topics.persisted), F.when(is_device, F.col("node"))
     if kafka_topics:
@@ -87,7 +87,7 @@ def address_records(
         way, key = way.when(is_kafka, F.col("node")), key.when(is_kafka, name)
     destination = (
         way.when(F.col("kind") == APP, F.concat(F.lit(topics.application_prefix), F.col("node")))
-        .when(is_entity, F.concat(F.lit(topics.application_share_prefix), F.col("node")))
+        .when(is_app_share, F.concat(F.lit(topics.application_share_prefix), F.col("node")))
         .when(is_share, topics.shares)
         .otherwise(F.concat(F.lit(topics.downlink_prefix), F.col("node")))
     )
@@ -97,7 +97,7 @@ def address_records(
         is_possible &= is_new | destination.isin(*sorted(backlog.topics))
     records = targets.where(is_possible).select(
         destination.alias("topic"),
-        # As text and as the key: so one source partition stays in one destination partition, in order (I4).
+        # Keying by source partition keeps its records in one destination partition, in order (I4).
         key.when(is_share, shared).otherwise(source.cast("string")).alias("key"),
         "value",
         headers.alias("headers"),

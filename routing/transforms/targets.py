@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APPSHARE, KAFKA, NODE, NODE0, PERSISTED, SHARE
@@ -21,16 +21,15 @@ def join_routes(
     kafka_topics: Collection[str] = (),
     fences_from: Mapping[int, int] | None = None,
 ) -> DataFrame:
-    """Add route_key, hit_kind, node, headers → node, kind, table_partition, table_version; drop what has no target.
+    """Join with the routes: route_key, hit_kind, node, headers → node, kind, table_partition, table_version.
 
-    One row in; out come one for each route with that key that takes the message at its QoS, or the row itself where it
-    carries its node and takes it, or none. The answer to a probe goes to the node that asked. `route_key` and
-    `hit_kind` go.
+    A candidate yields one row per route with its key that accepts the message's QoS. An in-band route passes through
+    under the same QoS rule. A probe is answered to the node that sent it. Drops `route_key` and `hit_kind`.
 
     Args:
-        candidates: As `explode_candidates` gives them.
-        routes: The route table (contracts.route_table); read at the start of each batch, so it must fit each executor.
-        kafka_topics: Those of the user's that rules write to.
+        candidates: The result of `explode_candidates`.
+        routes: The route table (contracts.route_table); broadcast for each batch, so it must fit each executor.
+        kafka_topics: External topics that rules write to.
         fences_from: As in `check_fence`; None ignores fences.
     """
     table = routes.select(
@@ -45,7 +44,7 @@ def join_routes(
     node = F.coalesce(F.col("node"), F.col("table_node"), answers)
     is_taken = takes(F.col("kind"), is_acknowledged(F.col("headers")))
     if kafka_topics:
-        # Whoever writes to `tbmq.msg.all` may put any hit there; only what a rule names is written to.
+        # Any producer to `tbmq.msg.all` can forge in-band routes, so allow only topics that a rule names.
         is_taken = is_taken | ((F.col("kind") == KAFKA) & F.col("node").isin(*sorted(kafka_topics)))
     joined = candidates.join(F.broadcast(table), on="route_key", how="left_outer").select(
         *kept, node.alias("node"), kind.alias("kind"), *_TABLE_COLUMNS[1:]
@@ -56,12 +55,11 @@ def join_routes(
 
 
 def takes(kind: Column, acknowledged: Column) -> Column:
-    """Whether a message takes a route of this kind, as contracts.route_table.takes has it; a probe's row takes all.
+    """Whether a route kind accepts a message, as in contracts.route_table.takes. The probe row accepts all.
 
     Args:
-        kind: The route's.
-        acknowledged: Whether the message was published at QoS 1 or 2. It is looked at only where the kind makes it
-            matter: in a plan whose routes are all of the kind `node`, never.
+        kind: The route's kind.
+        acknowledged: Whether the message has QoS 1 or 2. Evaluated only for kinds that depend on it, never for `node`.
     """
     is_persisted = kind.isin(*PERSISTED)
     by_qos = F.when(is_persisted, acknowledged).when(kind == NODE0, ~acknowledged)

@@ -28,7 +28,7 @@ def test_what_can_be_said(text: str, moment: Moment) -> None:
     "text", ["", "now", "-1", "{}", '{"0": -1}', '{"0": "x"}', '{"0"', "2025-13-01T00:00Z"]
 )
 def test_what_is_no_moment_is_told(text: str) -> None:
-    with pytest.raises(MomentError, match="write earliest"):
+    with pytest.raises(MomentError, match="use earliest"):
         Moment.parse(text)
 
 

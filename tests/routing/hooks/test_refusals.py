@@ -58,13 +58,13 @@ def _function(name: str) -> str:
     ("text", "said"),
     [
         ("[[transformations", "not TOML"),
-        ("[other]", "other is not known"),
+        ("[other]", "unknown key other"),
         ("[[transformations]]", "one of sql, file and function"),
         ('[[transformations]]\nfile = "none.sql"', "none.sql cannot be read"),
         ('[[rules]]\nname = "a"\nnumber = 100\nsql = "SELECT 1"', "from 1 to 99"),
         ('[[rules]]\nname = "a"\nnumber = 1\nsql = "x"\n' * 2, "two rules have the name a"),
-        ('[lookups.messages]\nformat = "csv"\nkey = ["a"]', "not messages"),
-        ('[lookups.a]\nformat = "csv"', "key as a list of texts"),
+        ('[lookups.messages]\nformat = "csv"\nkey = ["a"]', "messages is reserved"),
+        ('[lookups.a]\nformat = "csv"', "key must be a non-empty list of strings"),
     ],
 )
 def test_a_configuration_that_is_wrong(tmp_path: Path, text: str, said: str) -> None:
@@ -85,9 +85,9 @@ def test_a_configuration_that_is_wrong(tmp_path: Path, text: str, said: str) -> 
         (_sql("SELECT topic FROM messages ORDER BY topic"), "write one SELECT"),
         (_sql("SELECT topic, count(*) FROM messages GROUP BY topic"), "write one SELECT"),
         (_sql("SELECT explode(array(1, 2)) AS one FROM messages"), "several rows"),
-        (_sql("SELECT uuid() AS topic FROM messages"), "another value each time"),
+        (_sql("SELECT uuid() AS topic FROM messages"), "is nondeterministic"),
         (_sql("SELECT topic FROM messages WHERE received_at < now()"), "use received_at"),
-        (_sql("SELECT topic FROM messages WHERE raise_error('x') IS NULL"), "fails on purpose"),
+        (_sql("SELECT topic FROM messages WHERE raise_error('x') IS NULL"), "raises an error"),
         (_sql("SELECT topic FROM messages WHERE topic IN (SELECT topic FROM messages)"), "subquery"),
         (_function("hooks_of_a_test:in_python"), "runs Python"),
         (_function("hooks_of_a_test:mapped"), "runs Python"),
@@ -99,7 +99,7 @@ def test_a_configuration_that_is_wrong(tmp_path: Path, text: str, said: str) -> 
         (_rule("SELECT topic, qos FROM messages"), "and nothing else"),
         (_rule("SELECT topic FROM others"), "reads messages and nothing else"),
         (_rule("SELECT topic FROM messages LIMIT 1"), "write SELECT"),
-        (_rule("SELECT max(topic) AS topic FROM messages"), "one message of one message"),
+        (_rule("SELECT max(topic) AS topic FROM messages"), "at most one row per message"),
         (_rule("SELECT topic FROM messages").rstrip() + '\nkafka_topic = "p.msg.all"\n', "broker's own"),  # noqa: S608
     ],
 )

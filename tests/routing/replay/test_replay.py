@@ -135,7 +135,7 @@ def test_a_replay_into_kafka_topics_goes_on_where_it_was_ended(
     assert persisted(broker, into) == [(b"d1", "city/#")]
     assert run_replay(replay.spark, wanted, place) == found  # Nothing is left to be written.
     assert written() == oslo_and_rome
-    with pytest.raises(ReplayError, match="another replay's"):
+    with pytest.raises(ReplayError, match="belongs to another replay"):
         run_replay(replay.spark, request(broker, into.prefix), place)
     with pytest.raises(ReplayError, match="would be delivered"):
         run_replay(replay.spark, request(broker, broker.topics.prefix), str(tmp_path / "own"))
@@ -205,10 +205,10 @@ def test_the_command(broker: Broker, tmp_path: Path) -> None:
         (["--into", "p"], "--checkpoint"),
         (["--explain", "-", "--checkpoint", "c"], "--checkpoint"),
         (["--into", "a b", "--checkpoint", "c"], "prefix"),
-        (["--explain", "-", "--start", "yesterday"], "is no moment"),
+        (["--explain", "-", "--start", "yesterday"], "is not a position"),
         (["--explain", "-", "--as-of", "2026-01-01T00:00"], "time zone"),
         (["--explain", "-", "--add", "{}"], "has no client_id"),
-        (["--explain", "-", "--add", "[1]"], "write an object"),
+        (["--explain", "-", "--add", "[1]"], "expected an object"),
         (["--explain", "-", "--remove", "@/nowhere/at/all"], "No such file"),
     ],
 )

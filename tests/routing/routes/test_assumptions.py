@@ -55,7 +55,7 @@ def test_removals_come_first_and_all_find_their_partition() -> None:
         ({"client_id": "c", "filter": "a/#/b", "node": "n"}, "# must be the last"),
         ({"client_id": "c", "filter": "a", "node": "n m"}, "node id"),
         ({"client_id": "c\0", "filter": "a", "node": "n"}, "forbids"),
-        ({"client_id": "c", "filter": "a", "node": "n", "qos": 3}, "no QoS"),
+        ({"client_id": "c", "filter": "a", "node": "n", "qos": 3}, "not a valid QoS"),
         ({"client_id": "c", "filter": "a", "node": "n", "kind": "x"}, "device or app"),
         ({"client_id": "c", "filter": "a", "node": "n", "topic": "x"}, "unknown topic"),
     ],

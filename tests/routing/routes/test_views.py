@@ -186,7 +186,7 @@ def test_what_compaction_may_have_removed_is_an_error(
         assert time.monotonic() < until, "Kafka did not compact"
         put("filler", "n9")  # A new segment, so that those before it are compacted.
         number += 1
-    with pytest.raises(PastTableError, match="offset 2 can't be told"):
+    with pytest.raises(PastTableError, match="offset 2 may be incomplete"):
         nodes(2)
     with pytest.raises(PastTableError):
         past(2).latest()

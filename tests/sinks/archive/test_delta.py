@@ -143,5 +143,5 @@ def test_what_is_missing_is_told(spark: SparkSession, tmp_path: Path) -> None:
     with pytest.raises(DeltaMissingError, match=r"add io\.delta:delta-spark"):
         supervised(spark, settings, lambda: None).run()
     (tmp_path / DELTA_LOG).mkdir()
-    with pytest.raises(ReplayError, match="is a table of Delta Lake: give Spark the package"):
+    with pytest.raises(ReplayError, match="is a Delta Lake table: start Spark with the package"):
         Replay(spark, "k:1", archive=str(tmp_path)).messages(EARLIEST, LATEST)
