@@ -1,5 +1,4 @@
-"""The administration's HTTP API: what operators look at and change, for the console, for scripts, and for `curl`.
+"""The administration HTTP API, used by the console and by scripts.
 
-It knows gateways only by what stands in Kafka and in the databases, so it works with any number of them, and may itself
-run any number of times.
+It talks only to Kafka and the databases, never to a gateway, so any number of instances can run.
 """

@@ -1,4 +1,4 @@
-"""The API as an application; `GET /api/v1/openapi.json` describes it, `/api/v1/docs` shows it."""
+"""The FastAPI application. Its schema is at `/api/v1/openapi.json` and its reference at `/api/v1/docs`."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from importlib.metadata import version
 
 from fastapi import APIRouter, FastAPI, Response
 
-from admin.api.metrics import ApiMetrics, Measured
+from admin.api.metrics import ApiMetrics, MetricsMiddleware
 from admin.api.path_names import KeepEncodedSlashes
-from admin.api.problems import answer_with_problems
+from admin.api.problems import add_problem_handlers
 from admin.api.routes import (
     authentication,
+    blocked,
     clients,
-    clients_kept_out,
     credentials,
     kafka,
     messages,
@@ -32,7 +32,7 @@ PREFIX = "/api/v1"
 
 
 def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI:
-    """The application; whoever makes it closes the services when it has ended. `metrics` counts its requests."""
+    """Create the application. The caller closes `services` after it stops."""
     app = FastAPI(
         title="SluiceMQ administration",
         version=version("sluicemq"),
@@ -44,11 +44,11 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     app.add_middleware(KeepEncodedSlashes, prefix=PREFIX)
     app.add_middleware(SizeLimits, logins=services.logins)
     if metrics is not None:
-        app.add_middleware(Measured, metrics=metrics)
-    answer_with_problems(app)
+        app.add_middleware(MetricsMiddleware, metrics=metrics)
+    add_problem_handlers(app)
     api = APIRouter(prefix=PREFIX)
     for routes in (
-        session, users, credentials, clients_kept_out, authentication, view, clients, subscriptions, retained,
+        session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
         messages, overview, kafka, route_test, shared_subscriptions,
     ):  # fmt: skip
         api.include_router(routes.router)
@@ -62,12 +62,12 @@ def _health(services: Services) -> APIRouter:
 
     @router.get("/live")
     def live() -> dict[str, str]:
-        """Tell that this process answers."""
+        """Liveness check."""
         return {"status": "up"}
 
     @router.get("/ready")
     def ready(response: Response) -> dict[str, str]:
-        """Tell whether it can do its work: 200, or 503 with a problem document."""
+        """Readiness check: 503 while the identity database is unavailable."""
         services.database.revisions()
         response.headers["Cache-Control"] = "no-store"
         return {"status": "up"}

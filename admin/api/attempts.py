@@ -1,4 +1,4 @@
-"""How often somebody may try to log in."""
+"""Rate limits for failed logins."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from limits.storage import MemoryStorage
 from limits.strategies import MovingWindowRateLimiter
 
 PER_USER = RateLimitItemPerMinute(5)
-"""Wrong passwords for one name; who knows it is let in again a minute later at the latest."""
+"""Failed logins for one user name."""
 PER_ADDRESS = RateLimitItemPerMinute(20)
-"""Wrong passwords from one address, whatever the names."""
+"""Failed logins from one address, for any user names."""
 
 
 class LoginAttempts:
-    """Counts wrong passwords, in this process."""
+    """Counts failed logins per process."""
 
     def __init__(self) -> None:
         self._limiter = MovingWindowRateLimiter(MemoryStorage())
 
     def seconds_to_wait(self, name: str, address: str) -> int:
-        """How long this name, or whoever is at this address, has to wait; 0: not at all."""
+        """Return the seconds until this user may try again from this address; 0 if not limited."""
         waits = [0]
         for limit, key in _keys(name, address):
             if not self._limiter.test(limit, key):
@@ -30,7 +30,7 @@ class LoginAttempts:
         return max(waits)
 
     def note_failure(self, name: str, address: str) -> None:
-        """A wrong password was given."""
+        """Record a failed login."""
         for limit, key in _keys(name, address):
             self._limiter.hit(limit, key)
 

@@ -1,4 +1,4 @@
-"""Who calls: a browser's cookie or a program's token, its role, and that a browser means what it sends."""
+"""Request authentication: session cookie or bearer token, CSRF check and roles."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from identity.roles import Role
 
 COOKIE = "sluicemq_session"
 CSRF_HEADER = "X-CSRF-Token"
-"""What a browser must send along with what changes anything: other sites can make it send the cookie, but not this."""
+"""Required with the cookie on unsafe methods: a cross-site request can carry the cookie but not this header."""
 
 _SAFE = ("GET", "HEAD", "OPTIONS")
 
 
 @dataclass(frozen=True)
 class Caller:
-    """Who sends a request."""
+    """The authenticated sender of a request."""
 
     login: Login
     token: str
@@ -39,17 +39,17 @@ class Caller:
 
 
 def csrf_token(token: str) -> str:
-    """What belongs to a session's token, and tells nothing of it."""
+    """Derive a CSRF token that does not reveal the session token."""
     return hashlib.sha256(b"csrf " + token.encode()).hexdigest()
 
 
-def services(request: Request) -> Services:
-    """What the application was made with."""
+def app_services(request: Request) -> Services:
+    """Return the application's services."""
     found: Services = request.app.state.services
     return found
 
 
-Parts = Annotated[Services, Depends(services)]
+AppServices = Annotated[Services, Depends(app_services)]
 
 
 def sent_token(connection: HTTPConnection) -> tuple[str, bool]:
@@ -60,18 +60,18 @@ def sent_token(connection: HTTPConnection) -> tuple[str, bool]:
     return connection.cookies.get(COOKIE, ""), True
 
 
-def caller(request: Request, parts: Parts) -> Caller:
-    """Whoever calls; blocking, as it asks the database.
+def caller(request: Request, services: AppServices) -> Caller:
+    """Authenticate a request. Blocks on the database.
 
     Raises:
-        ProblemError: Nobody that may be here.
+        ProblemError: The token or the CSRF token is missing or invalid.
     """
     token, is_browser = sent_token(request)
-    login = parts.logins.find(token) if token else None
+    login = services.logins.find(token) if token else None
     if login is None:
         raise ProblemError(
             HTTPStatus.UNAUTHORIZED,
-            "log in, or send a valid token as `Authorization: Bearer`",
+            "not authenticated: log in, or send a valid token as `Authorization: Bearer`",
             {"WWW-Authenticate": "Bearer"},
         )
     sent = request.headers.get(CSRF_HEADER, "")
@@ -81,41 +81,42 @@ def caller(request: Request, parts: Parts) -> Caller:
         and not hmac.compare_digest(sent.encode(), csrf_token(token).encode())
     ):
         raise ProblemError(
-            HTTPStatus.FORBIDDEN, f"send the session's csrf_token in the header {CSRF_HEADER}, too"
+            HTTPStatus.FORBIDDEN,
+            f"CSRF check failed: send the session's csrf_token in the {CSRF_HEADER} header",
         )
     return Caller(login, token)
 
 
 def at_least(role: Role) -> Callable[[Caller], Caller]:
-    """A dependency that lets in who has this role, or one that includes it."""
+    """Return a dependency that requires this role or a higher one."""
 
     def check(found: Annotated[Caller, Depends(caller)]) -> Caller:
         if not found.login.role.includes(role):
             raise ProblemError(
                 HTTPStatus.FORBIDDEN,
-                f"this needs the role {role}, and {found.user} is {found.login.role}: ask an administrator",
+                f"this requires the {role} role, but {found.user} has role {found.login.role}: ask an administrator",
             )
         return found
 
     return check
 
 
-def clients(parts: Parts) -> AdministeredClients:
-    """The cluster's clients.
+def clients(services: AppServices) -> AdministeredClients:
+    """Return the client administration.
 
     Raises:
-        ProblemError: Nobody said where its Kafka is.
+        ProblemError: Kafka is not configured.
     """
-    if parts.clients is None:
+    if services.clients is None:
         raise ProblemError(
             HTTPStatus.SERVICE_UNAVAILABLE,
-            "this process knows no cluster: start `sluicemq admin` with --kafka, or set TB_KAFKA_SERVERS",
+            "Kafka is not configured: start `sluicemq admin` with --kafka, or set TB_KAFKA_SERVERS",
         )
-    return parts.clients
+    return services.clients
 
 
 Clients = Annotated[AdministeredClients, Depends(clients)]
-"""Named behind the caller: who may not ask is not told what there is."""
+"""Declare it after the caller, so that unauthorized requests learn nothing about the configuration."""
 Viewer = Annotated[Caller, Depends(at_least(Role.VIEWER))]
 Operator = Annotated[Caller, Depends(at_least(Role.OPERATOR))]
 Administrator = Annotated[Caller, Depends(at_least(Role.ADMINISTRATOR))]

@@ -1,4 +1,4 @@
-"""Sessions and subscriptions as the API shows and takes them."""
+"""API models for sessions and subscriptions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from admin.api.explanations import explain
-from admin.clients.waiting import ApplicationMessages, DeviceMessages
+from admin.clients.queued import ApplicationMessages, DeviceMessages
 from contracts.headers import RETAIN, first
 from contracts.session_event import NEVER, Subscription
 from contracts.session_record import CONNECTED, KeptWill, SessionRecord
@@ -23,7 +23,7 @@ class SubscriptionModel(BaseModel):
 
     client_id: str
     filter: str
-    """As subscribed."""
+    """Including any share prefix."""
     share_group: str | None
     topic_filter: str
     """The filter without its share prefix."""
@@ -33,15 +33,15 @@ class SubscriptionModel(BaseModel):
     retain_handling: int
     subscription_id: int | None
     node: str
-    """The gateway where the client is, or was when it subscribed."""
+    """The client's current node, or the one it subscribed on."""
     kind: str
-    """How it is served: by its `node` while it is connected, or as a `device` or an `app` that messages wait for."""
+    """`node`: delivered only while connected; `device` or `app`: queued while offline."""
     is_online: bool
-    """Of a shared one: whether the group's messages may go to this client now."""
+    """For a shared subscription, whether this member can receive messages now."""
 
     @classmethod
     def of(cls, record: SubscriptionRecord) -> SubscriptionModel:
-        """Of one of the view."""
+        """Convert a subscription record."""
         return cls(
             client_id=record.client_id, filter=record.subscribed_filter, share_group=record.share_group,
             topic_filter=record.filter, qos=record.qos, no_local=record.no_local,
@@ -51,7 +51,7 @@ class SubscriptionModel(BaseModel):
 
 
 class GivenSubscription(BaseModel):
-    """A subscription that is to be there."""
+    """A subscription to create or update."""
 
     model_config = ConfigDict(extra="forbid")
 
@@ -64,7 +64,7 @@ class GivenSubscription(BaseModel):
     subscription_id: Annotated[int, Field(ge=1, le=268_435_455)] | None = None
 
     def subscription(self) -> Subscription:
-        """As a command has it."""
+        """Convert to the form that a session command carries."""
         return Subscription(
             self.filter, self.qos, self.no_local, self.retain_as_published, self.retain_handling,
             self.subscription_id,
@@ -75,65 +75,64 @@ class _Session(BaseModel):
     client_id: str
     user_name: str | None
     state: str
-    """`connected`; `lingering`: the connection is over, and its will waits; `offline`."""
+    """`connected`, `lingering` (disconnected with a pending will) or `offline`."""
     is_connected: bool
     node: str
-    """The gateway where it is, or was last."""
+    """The client's current or last node."""
     address: str | None
-    """Where it comes from."""
+    """The client's remote address."""
     client_type: str
     protocol: int
     protocol_name: str
     keep_alive: int
-    """Seconds, as it asked for."""
+    """Seconds, as requested by the client."""
     clean_start: bool
     expiry_seconds: int | None
-    """How long its session outlives its connection; null: until somebody ends it."""
+    """The session expiry interval; null if the session never expires."""
     is_persistent: bool
-    """Whether messages are kept for it."""
+    """Whether messages are queued while the client is offline."""
     connected_at_ms: int
     disconnected_at_ms: int | None
     expires_at_ms: int | None
-    """When its session ends by itself; null: not, or not while it is connected."""
+    """Null while the client is connected, or if the session never expires."""
     warning: str
 
 
 class ClientModel(_Session):
-    """A client's session, in a list."""
+    """A summary of a client's session."""
 
     subscriptions: int
-    """How many."""
 
     @classmethod
     def of(cls, client_id: str, session: SessionRecord, subscriptions: int) -> ClientModel:
-        """Of one of the view."""
+        """Convert a session record."""
         return cls.model_validate({**_fields(client_id, session), "subscriptions": subscriptions})
 
 
 class DeviceMessagesModel(BaseModel):
-    """What is kept for a DEVICE; null where `detail` says why it is not to be had."""
+    """A DEVICE's queued messages. If the counts are null, `detail` gives the reason."""
 
     kind: Literal["device"] = "device"
     stored: int | None
     released: int | None
-    """Of QoS 2, received by the client, that wait only for their release."""
+    """QoS 2 messages that the client has received but not completed."""
     behind: int | None
-    """Records of the log that the store has not taken yet."""
+    """Log records not yet written to the store."""
     detail: str
 
 
 class ApplicationMessagesModel(BaseModel):
-    """What is kept for an APPLICATION."""
+    """An APPLICATION's queued messages."""
 
     kind: Literal["application"] = "application"
     kafka_topic: str
     lag: int | None
-    """Records that it is not done with; some are not messages."""
+    """Unacknowledged records, including some that are not messages."""
     detail: str
 
 
 class WillModel(BaseModel):
-    """What is published when the client is lost."""
+    """A client's will message."""
 
     topic: str
     qos: int
@@ -141,28 +140,28 @@ class WillModel(BaseModel):
     payload_size: int
     delay_seconds: int
     due_at_ms: int | None
-    """When it is published, unless the client is back by then; null while it is connected."""
+    """When the will is published unless the client reconnects; null while connected."""
 
 
 Messages = Annotated[DeviceMessagesModel | ApplicationMessagesModel, Field(discriminator="kind")]
 
 
 class ClientDetailsModel(_Session):
-    """A client's session, with all that is known of it."""
+    """A client's session with its subscriptions, queued messages and will."""
 
     subscriptions: list[SubscriptionModel]
     messages: Messages | None
-    """Null: nothing is kept for it."""
+    """Null unless the session is persistent."""
     will: WillModel | None
     explanation: str
-    """Its state in words."""
+    """A human-readable summary."""
 
     @classmethod
     def whole(
         cls, client_id: str, session: SessionRecord, subscriptions: list[SubscriptionRecord],
         messages: DeviceMessages | ApplicationMessages | None, will: KeptWill | None,
     ) -> ClientDetailsModel:  # fmt: skip
-        """Put together what the view and the stores know."""
+        """Combine data from the view and the stores."""
         waiting: Messages | None = None
         if isinstance(messages, DeviceMessages):
             waiting = DeviceMessagesModel(**asdict(messages))

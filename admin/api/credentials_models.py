@@ -1,4 +1,4 @@
-"""Credentials as the API shows and takes them; no secret is ever shown."""
+"""API models for credentials. Responses never contain secrets."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class RulesModel(BaseModel):
     subscribe: list[str] | None = None
 
     def rules(self) -> Rules:
-        """As the database takes them."""
+        """Convert to the stored form."""
         return Rules(
             None if self.publish is None else tuple(self.publish),
             None if self.subscribe is None else tuple(self.subscribe),
@@ -47,12 +47,12 @@ class GivenBasic(_Given):
     client_id: str | None = None
     username: str | None = None
     password: SecretStr | None = None
-    """Left out, the password that there is stays; for new credentials `no_password` must be meant."""
+    """If omitted, the stored password is kept; new credentials then require `no_password`."""
     no_password: bool = False
-    """Let in whoever gives these names."""
+    """Accept any client with this client id and user name."""
 
     def credentials(self) -> BasicCredentials:
-        """As the database takes them. Blocking: some 25 ms for a password."""
+        """Convert to the stored form. Hashing a password blocks for about 25 ms."""
         password = self.password.get_secret_value() if self.password else None
         return BasicCredentials(
             name=self.name, client_type=self.client_type, rules=self.rules.rules(),
@@ -69,7 +69,7 @@ class GivenX509(_Given):
     is_pattern: bool = False
 
     def credentials(self) -> X509Credentials:
-        """As the database takes them."""
+        """Convert to the stored form."""
         return X509Credentials(
             name=self.name, client_type=self.client_type, rules=self.rules.rules(),
             common_name=self.common_name, is_pattern=self.is_pattern,
@@ -84,7 +84,7 @@ class GivenScram(_Given):
     password: SecretStr
 
     def credentials(self) -> ScramCredentials:
-        """As the database takes them. Blocking: some 25 ms."""
+        """Convert to the stored form. Blocks for about 25 ms."""
         return ScramCredentials(
             name=self.name, client_type=self.client_type, rules=self.rules.rules(),
             username=self.username, verifiers=scram_verifiers(self.password.get_secret_value()),
@@ -95,7 +95,7 @@ GivenCredentials = Annotated[GivenBasic | GivenX509 | GivenScram, Field(discrimi
 
 
 class CredentialsModel(BaseModel):
-    """Credentials that are stored."""
+    """Stored credentials, without secrets."""
 
     name: str
     kind: str
@@ -111,7 +111,7 @@ class CredentialsModel(BaseModel):
 
     @classmethod
     def of(cls, one: Credentials) -> CredentialsModel:
-        """Of some of the database."""
+        """Convert stored credentials."""
         rules = RulesModel(
             publish=None if one.rules.publish is None else list(one.rules.publish),
             subscribe=None if one.rules.subscribe is None else list(one.rules.subscribe),
@@ -132,7 +132,7 @@ class CredentialsModel(BaseModel):
             {**shown, **names, "has_password": has_password, "warnings": syntax_warnings(one.rules)}
         )
 
-    def holds(self, text: str) -> bool:
-        """Whether any of its names holds a text, whatever its case."""
+    def contains(self, text: str) -> bool:
+        """Whether any of the names contains `text`, ignoring case."""
         names = (self.name, self.client_id, self.username, self.common_name)
         return any(text.casefold() in name.casefold() for name in names if name)

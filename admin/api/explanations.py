@@ -1,8 +1,8 @@
-"""A session's state in words, for people who look at it."""
+"""A human-readable summary of a session."""
 
 from __future__ import annotations
 
-from admin.clients.waiting import ApplicationMessages, DeviceMessages
+from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.words import ago, counted, duration, moment
 from contracts.session_event import NEVER
 from contracts.session_record import CONNECTED, LINGERING, KeptWill, SessionRecord
@@ -12,61 +12,61 @@ def explain(
     session: SessionRecord, subscriptions: int, messages: DeviceMessages | ApplicationMessages | None,
     will: KeptWill | None, now_ms: int,
 ) -> str:  # fmt: skip
-    """Some sentences, in the order in which one would ask; `now_ms`: since 1970."""
+    """Describe the session as of `now_ms` (Unix time)."""
     sentences = [
-        _where(session, now_ms),
-        _how_long(session, now_ms),
+        _connection(session, now_ms),
+        _expiry(session, now_ms),
         _subscribed(subscriptions),
-        _waiting(session, messages),
+        _queued(session, messages),
     ]
     if will is not None and session.state == CONNECTED:
-        sentences.append(f"If it is lost, its will is published to {will.will.topic!r}.")
+        sentences.append(f"If the connection is lost, its will is published to {will.will.topic!r}.")
     if session.is_cleared:
         sentences.append(
-            "An administrator has ended its session: it is gone as soon as its connection is over."
+            "An administrator has cleared its session, which is deleted when the connection closes."
         )
     if session.warning:
         sentences.append(f"Note: {session.warning}.")
     return " ".join(filter(None, sentences))
 
 
-def _where(session: SessionRecord, now_ms: int) -> str:
+def _connection(session: SessionRecord, now_ms: int) -> str:
     place = f" from {session.address}" if session.address else ""
     if session.state == CONNECTED:
         since = duration((now_ms - session.connected_at_ms) / 1000)
         return f"Connected to {session.node}{place} for {since}."
     ended = f"Its last connection, to {session.node}{place}, ended {ago(session.ended_at_ms, now_ms)}."
     if session.state == LINGERING:
-        return f"{ended} Its will waits there, in case it comes back."
+        return f"{ended} Its will is pending until the will delay ends."
     return ended
 
 
-def _how_long(session: SessionRecord, now_ms: int) -> str:
+def _expiry(session: SessionRecord, now_ms: int) -> str:
     if session.expiry == NEVER:
-        return "Its session stays until it is ended."
+        return "Its session never expires."
     if session.expires_at_ms is not None:
         ends = ago(session.expires_at_ms, now_ms)
-        return f"Its session ends {ends} ({moment(session.expires_at_ms)}) unless it is back by then."
+        return f"Its session expires {ends} ({moment(session.expires_at_ms)}) unless it reconnects."
     if not session.expiry:
         return "Its session ends with its connection."
-    return f"Its session is kept for {duration(session.expiry)} after it goes."
+    return f"Its session expires {duration(session.expiry)} after it disconnects."
 
 
 def _subscribed(subscriptions: int) -> str:
     if not subscriptions:
-        return "It has no subscription, so it gets nothing."
+        return "It has no subscriptions."
     return f"It has {counted(subscriptions, 'subscription')}."
 
 
-def _waiting(session: SessionRecord, messages: DeviceMessages | ApplicationMessages | None) -> str:
+def _queued(session: SessionRecord, messages: DeviceMessages | ApplicationMessages | None) -> str:
     if messages is None:
-        return "Nothing is kept for it: what comes while it is away is lost to it."
+        return "Messages are not queued while it is offline."
     if messages.detail:
-        return f"What waits for it is not known: {messages.detail}."
+        return f"The queued-message count is unavailable: {messages.detail}."
     if isinstance(messages, ApplicationMessages):
-        return f"{messages.lag} records of its Kafka topic are not done with."
+        return f"Unacknowledged records in its Kafka topic: {messages.lag}."
     if messages.stored:
-        until = "it acknowledges them" if session.state == CONNECTED else "it comes back"
-        waiting = f"{counted(messages.stored, 'message')} {'waits' if messages.stored == 1 else 'wait'}"
-        return f"{waiting} for it in the store until {until}."
-    return "No message waits for it in the store."
+        until = "it acknowledges them" if session.state == CONNECTED else "it reconnects"
+        waiting = f"{counted(messages.stored, 'message')} {'is' if messages.stored == 1 else 'are'}"
+        return f"{waiting} queued in the store until {until}."
+    return "No messages are queued in the store."

@@ -1,4 +1,4 @@
-"""Messages as the API shows and takes them: payloads as text, as JSON, or in Base64."""
+"""API models for messages, with payloads as text, JSON or Base64."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.topics import validate_topic
 from contracts.wall_clock import epoch_ms
 
-_MOST = 2 << 20  # characters: more than the largest packet has in Base64
+_MAX_PAYLOAD_CHARS = 2 << 20  # more than the largest packet needs in Base64
 
 
 def _decoded(text: object) -> object:
@@ -24,7 +24,7 @@ def _decoded(text: object) -> object:
     try:
         return b64decode(text, validate=True)
     except ValueError:
-        raise ValueError("this is not Base64") from None
+        raise ValueError("invalid Base64") from None
 
 
 Base64 = Annotated[bytes, BeforeValidator(_decoded, json_schema_input_type=str)]
@@ -32,12 +32,12 @@ Text = Annotated[str, StringConstraints(max_length=65_535, pattern=r"^[^\x00]*$"
 
 
 class GivenProperties(BaseModel):
-    """MQTT 5 properties of a message; what is left out is not there."""
+    """Optional MQTT 5 properties of a message."""
 
     model_config = ConfigDict(extra="forbid")
 
     message_expiry: Annotated[int, Field(ge=0, le=0xFFFF_FFFF)] | None = None
-    """Seconds after which it is not delivered any more."""
+    """The message expiry interval in seconds."""
     payload_format: Annotated[int, Field(ge=0, le=1)] | None = None
     """1: the payload is UTF-8 text."""
     content_type: Text | None = None
@@ -47,10 +47,10 @@ class GivenProperties(BaseModel):
     user_properties: list[tuple[Text, Text]] = []
 
     def properties(self) -> MessageProperties:
-        """As a record has them.
+        """Convert to a record's properties.
 
         Raises:
-            RejectedError: There is no such response topic.
+            RejectedError: The response topic is invalid.
         """
         if self.response_topic is not None:
             try:
@@ -73,36 +73,36 @@ class GivenMessage(BaseModel):
 
     topic: str
     """Also `$delayed/<seconds>/<topic>`."""
-    payload: Annotated[str, Field(max_length=_MOST)] | None = None
-    """As text; or else:"""
-    payload_base64: Annotated[Base64, Field(max_length=_MOST)] | None = None
+    payload: Annotated[str, Field(max_length=_MAX_PAYLOAD_CHARS)] | None = None
+    """As text. Mutually exclusive with `payload_base64`."""
+    payload_base64: Annotated[Base64, Field(max_length=_MAX_PAYLOAD_CHARS)] | None = None
     qos: Annotated[int, Field(ge=0, le=2)] = 0
     retain: bool = False
     properties: GivenProperties = GivenProperties()
 
     def record(self) -> PublishRecord:
-        """As a record.
+        """Convert to a publish record.
 
         Raises:
-            RejectedError: Its parts contradict one another.
+            RejectedError: The fields are inconsistent.
         """
         if self.payload is not None and self.payload_base64 is not None:
-            raise RejectedError("give either payload or payload_base64")
+            raise RejectedError("two payloads given: set either payload or payload_base64")
         payload = self.payload_base64 or (self.payload or "").encode()
         if self.properties.payload_format == 1 and _text(payload) is None:
-            raise RejectedError("payload_format 1 says that the payload is UTF-8 text, and it is not")
+            raise RejectedError("the payload is not valid UTF-8: send text, or omit payload_format")
         return PublishRecord(
             self.topic, payload, qos=self.qos, retain=self.retain, properties=self.properties.properties()
         )
 
 
 class PublishedModel(BaseModel):
-    """What became of a message."""
+    """The result of a publish."""
 
     topic: str
-    """Where it is published."""
+    """Without any `$delayed` prefix."""
     is_published: bool
-    """Whether it is; else it waits until it is due."""
+    """False for a delayed message."""
     due_at_ms: int
 
 
@@ -114,30 +114,30 @@ class RetainedModel(BaseModel):
     size: int
     """Bytes of its payload."""
     client_id: str
-    """The publisher; empty where it was no client."""
+    """The publisher; empty if it was not an MQTT client."""
     node: str
     published_at_ms: int
     expires_at_ms: int | None
 
     @classmethod
     def of(cls, message: RetainedMessage) -> RetainedModel:
-        """Of one of the view."""
+        """Convert an index entry."""
         return cls.model_validate(_fields(message))
 
 
 class PayloadModel(BaseModel):
-    """A payload in all ways in which it can be shown."""
+    """A payload as Base64 and, where possible, as text and JSON."""
 
     base64: str
     text: str | None
-    """Null where it is not UTF-8."""
+    """Null if the payload is not UTF-8."""
     is_json: bool
     json_value: Annotated[Any, Field(alias="json")]
-    """Null, too, where it is no JSON."""
+    """Also null if the payload is not JSON."""
 
     @classmethod
     def of(cls, payload: bytes) -> PayloadModel:
-        """Of a message."""
+        """Decode a payload."""
         text = _text(payload)
         is_json, value = _json(text)
         shown = {"base64": b64encode(payload).decode(), "text": text, "is_json": is_json, "json": value}
@@ -156,26 +156,26 @@ class PropertiesModel(BaseModel):
     user_properties: list[tuple[str, str]]
 
     @classmethod
-    def of(cls, said: MessageProperties) -> PropertiesModel:
-        """Of a message."""
-        data = said.correlation_data
+    def of(cls, properties: MessageProperties) -> PropertiesModel:
+        """Convert a record's properties."""
+        data = properties.correlation_data
         return cls(
-            message_expiry=said.message_expiry, payload_format=said.payload_format,
-            content_type=said.content_type, response_topic=said.response_topic,
+            message_expiry=properties.message_expiry, payload_format=properties.payload_format,
+            content_type=properties.content_type, response_topic=properties.response_topic,
             correlation_data=None if data is None else b64encode(data).decode(),
-            user_properties=list(said.user_properties),
+            user_properties=list(properties.user_properties),
         )  # fmt: skip
 
 
 class RetainedDetailsModel(RetainedModel):
-    """A retained message, whole."""
+    """A retained message with its payload and properties."""
 
     payload: PayloadModel
     properties: PropertiesModel
 
     @classmethod
     def whole(cls, message: RetainedMessage, record: PublishRecord) -> RetainedDetailsModel:
-        """Put together what the view knows and what stands in Kafka."""
+        """Combine an index entry with its Kafka record."""
         return cls.model_validate(
             {
                 **_fields(message),
@@ -205,7 +205,7 @@ def _text(payload: bytes) -> str | None:
 
 
 def _json(text: str | None) -> tuple[bool, object]:
-    """Whether a text is JSON that can be shown as such, and what it says."""
+    """Return whether `text` is valid JSON, and its value."""
     try:
         value = json.loads(text or "", parse_constant=_no_number)
     except (ValueError, RecursionError):
@@ -214,4 +214,4 @@ def _json(text: str | None) -> tuple[bool, object]:
 
 
 def _no_number(_: str) -> None:
-    raise ValueError  # NaN and Infinity are no JSON, whatever Python says
+    raise ValueError  # Python accepts NaN and Infinity, but JSON does not

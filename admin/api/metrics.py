@@ -1,4 +1,4 @@
-"""What the administration tells operators: requests by route and status, how long they take, logins refused."""
+"""API metrics: request counts, request durations and rejected logins."""
 
 from __future__ import annotations
 
@@ -18,33 +18,33 @@ from telemetry.registry import process_registry
 
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _OTHER = "other"
-"""Stands for what clients make up, so that they cannot make up labels."""
+"""The label for unknown methods and routes, which bounds cardinality."""
 _REFUSALS = {HTTPStatus.UNAUTHORIZED: "password", HTTPStatus.TOO_MANY_REQUESTS: "limit"}
 _LOGIN = "/session"
-"""What the route that logs in ends with."""
+"""The suffix of the login route."""
 
 
 class ApiMetrics:
-    """The administration's registry, and what its requests come to."""
+    """The admin server's Prometheus registry and request metrics."""
 
     def __init__(self) -> None:
         self.registry = process_registry("admin")
         self._requests = Counter(
             "sluicemq_admin_requests",
-            "Requests answered, by route as the API's document has it.",
+            "HTTP requests by method, route template and status.",
             ["method", "route", "status"],
             registry=self.registry,
         )
         self._seconds = Histogram(
             "sluicemq_admin_request_duration_seconds",
-            "From a request until its answer has been sent.",
+            "Time from receiving a request to sending its response.",
             ["method", "route"],
             buckets=(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0),
             registry=self.registry,
         )
         self._refused = Counter(
             "sluicemq_admin_logins_refused",
-            "Logins refused: a wrong name or password, or too many of them before.",
+            "Logins rejected for a wrong name or password, or by the rate limit.",
             ["reason"],
             registry=self.registry,
         )
@@ -52,14 +52,7 @@ class ApiMetrics:
             self._refused.labels(reason)
 
     def answered(self, method: str, route: str | None, status: int, seconds: float) -> None:
-        """A request has its answer.
-
-        Args:
-            method: Of HTTP.
-            route: As it was declared; None where there is none.
-            status: The answer's.
-            seconds: How long it took.
-        """
+        """Record a completed request. `route` is the path template, or None if no route matched."""
         method, route = method if method in _METHODS else _OTHER, route or _OTHER
         self._requests.labels(method, route, status).inc()
         self._seconds.labels(method, route).observe(seconds)
@@ -67,22 +60,22 @@ class ApiMetrics:
             self._refused.labels(reason).inc()
 
 
-class Measured:
-    """Middleware that counts what the application answers."""
+class MetricsMiddleware:
+    """Middleware that records request metrics."""
 
     def __init__(self, app: ASGIApp, metrics: ApiMetrics) -> None:
         self._app = app
         self._metrics = metrics
         self._paths: dict[int, str | None] | None = (
-            None  # by the route's id: routes live as long as their application
+            None  # keyed by id(route); routes live as long as the application
         )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass a request on, and count its answer."""
+        """Pass a request on and record its status and duration."""
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        whole: FastAPI = scope["app"]  # what is mounted in it puts itself there
+        whole: FastAPI = scope["app"]  # a mounted application overwrites this entry
         began_at, status = time.perf_counter(), int(HTTPStatus.INTERNAL_SERVER_ERROR)
 
         async def sent(message: Message) -> None:
@@ -98,7 +91,7 @@ class Measured:
             self._metrics.answered(scope["method"], path, status, time.perf_counter() - began_at)
 
     def _path(self, app: FastAPI, route: BaseRoute | None) -> str | None:
-        """A route's whole path, as it was declared; a router's prefix is not in the route's own."""
+        """Return a route's full path template; `route.path` lacks the router's prefix."""
         if route is None:
             return None
         if self._paths is None:
@@ -107,13 +100,13 @@ class Measured:
 
 
 def database_check(database: Database) -> Callable[[], Failure | None]:
-    """Whether the database of identity answers."""
+    """Return a health check of the identity database."""
 
     def check() -> Failure | None:
         try:
             database.revisions()
-        except Exception as error:  # whatever a database's driver says
-            return Failure(f"the database of identity does not answer: {type(error).__name__}")
+        except Exception as error:  # drivers raise their own types
+            return Failure(f"the identity database is unavailable: {type(error).__name__}")
         return None
 
     return check

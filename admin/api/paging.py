@@ -1,4 +1,4 @@
-"""Pages: how a long list is asked for, and answered."""
+"""Search and pagination of lists."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ from pydantic import BaseModel
 
 T = TypeVar("T")
 
-Search = Annotated[str, Query(description="Only what holds this text, whatever its case.", max_length=1000)]
+Search = Annotated[str, Query(description="Case-insensitive substring to search for.", max_length=1000)]
 SearchOrPattern = Annotated[
     str,
     Query(
-        description="Only what holds this text, whatever its case; with `*` or `?`, what is as a whole as this says.",
+        description="Case-insensitive substring, or a pattern for the whole value if it contains `*` or `?`.",
         max_length=1000,
     ),
 ]
-Offset = Annotated[int, Query(ge=0, description="How many to leave out at the beginning.")]
-Limit = Annotated[int, Query(ge=1, le=1000, description="How many at most.")]
+Offset = Annotated[int, Query(ge=0, description="Number of items to skip.")]
+Limit = Annotated[int, Query(ge=1, le=1000, description="Maximum number of items.")]
 
 
 class Page(BaseModel, Generic[T]):
-    """A part of a list."""
+    """One page of a list."""
 
     total: int
-    """How many there are on all pages."""
+    """The number of items on all pages."""
     items: list[T]
 
 
 def page(found: Sequence[T], offset: int, limit: int) -> Page[T]:
-    """One page of all that was found."""
+    """Return one page of `found`."""
     return Page(total=len(found), items=list(found[offset : offset + limit]))

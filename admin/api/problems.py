@@ -1,4 +1,4 @@
-"""Problems: every error of the API as a problem document (RFC 9457) whose `detail` says what to change."""
+"""API errors as problem documents (RFC 9457)."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from starlette.exceptions import HTTPException
 
 from admin.clients.errors import (
     ClusterError,
+    ClusterTimeoutError,
     ConflictError,
-    NobodyAnswersError,
     NotFoundError,
     NotReadyError,
     RejectedError,
@@ -31,9 +31,9 @@ from stores import StoreError
 
 MEDIA_TYPE = "application/problem+json"
 _RETRY_SECONDS = "5"
-"""After which it is worth to ask again for what does not answer."""
+"""`Retry-After` while Kafka or a store is unavailable."""
 
-_AGAIN = {"Retry-After": "1"}
+_RETRY_SOON = {"Retry-After": "1"}
 
 _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
     (NotThereError, HTTPStatus.NOT_FOUND),
@@ -45,7 +45,7 @@ _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
     (ConflictError, HTTPStatus.CONFLICT),
     (RejectedError, HTTPStatus.UNPROCESSABLE_ENTITY),
     (NotReadyError, HTTPStatus.SERVICE_UNAVAILABLE),
-    (NobodyAnswersError, HTTPStatus.GATEWAY_TIMEOUT),
+    (ClusterTimeoutError, HTTPStatus.GATEWAY_TIMEOUT),
 )
 
 
@@ -53,7 +53,7 @@ class ProblemError(Exception):
     """Ends a request with a problem document."""
 
     def __init__(self, status: HTTPStatus, detail: str, headers: dict[str, str] | None = None) -> None:
-        """`detail`: one sentence that says what to change."""
+        """`detail` states the failure, then the remedy."""
         super().__init__(detail)
         self.status = status
         self.detail = detail
@@ -61,7 +61,7 @@ class ProblemError(Exception):
 
 
 def problem(status: int, detail: str, headers: dict[str, str] | None = None, **members: Any) -> JSONResponse:
-    """A problem document; `members` are its own beside those that all have."""
+    """Build a problem document with the extension members `members`."""
     document = {
         "type": "about:blank",
         "title": HTTPStatus(status).phrase,
@@ -71,8 +71,8 @@ def problem(status: int, detail: str, headers: dict[str, str] | None = None, **m
     return JSONResponse(document | members, status, headers, media_type=MEDIA_TYPE)
 
 
-def answer_with_problems(app: FastAPI) -> None:
-    """Let all errors of an application's requests end as problem documents."""
+def add_problem_handlers(app: FastAPI) -> None:
+    """Register the exception handlers that return problem documents."""
 
     @app.exception_handler(ProblemError)
     async def own(_: Request, error: ProblemError) -> JSONResponse:
@@ -84,7 +84,7 @@ def answer_with_problems(app: FastAPI) -> None:
 
     @app.exception_handler(ClusterError)
     async def cluster(_: Request, error: ClusterError) -> JSONResponse:
-        headers = _AGAIN if isinstance(error, NotReadyError) else None
+        headers = _RETRY_SOON if isinstance(error, NotReadyError) else None
         return problem(_status_of(error), str(error), headers)
 
     @app.exception_handler(AdminError)
@@ -100,8 +100,8 @@ def answer_with_problems(app: FastAPI) -> None:
 
     @app.exception_handler(RequestValidationError)
     async def invalid(_: Request, error: RequestValidationError) -> JSONResponse:
-        # What was sent is left out: it may hold a password.
-        errors = [{"where": _place(one["loc"]), "what": str(one["msg"])} for one in error.errors()]
+        # Do not echo the input: it may contain a password.
+        errors = [{"where": _field_path(one["loc"]), "what": str(one["msg"])} for one in error.errors()]
         detail = "; ".join(f"{one['where']}: {one['what']}" for one in errors)
         return problem(HTTPStatus.UNPROCESSABLE_ENTITY, detail, errors=errors)
 
@@ -116,5 +116,5 @@ def _status_of(error: Exception) -> HTTPStatus:
     )
 
 
-def _place(location: tuple[Any, ...]) -> str:
+def _field_path(location: tuple[Any, ...]) -> str:
     return ".".join(map(str, location[1:] or location))

@@ -1,4 +1,4 @@
-"""What the API's routes work with, opened once for all of them."""
+"""The services that the API's routes share."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from identity.users import Users
 
 @dataclass
 class Services:
-    """The repositories of one database of identity, and what there is of a cluster."""
+    """The identity database's repositories, and optional access to a cluster."""
 
     database: Database
     attempts: LoginAttempts = field(default_factory=LoginAttempts)
     clients: AdministeredClients | None = None
-    """The cluster's clients; None where nobody said where its Kafka is."""
+    """None if Kafka is not configured."""
     cluster: ObservedCluster | None = None
-    """Its gateways, router and Kafka; the same."""
+    """None if Kafka is not configured."""
 
     def __post_init__(self) -> None:
         self.users = Users(self.database)

@@ -1,6 +1,5 @@
-"""The cluster's MQTT clients as the administration sees and changes them: by Kafka topics and stores alone.
+"""Administration of MQTT clients through Kafka and the session store, without contacting a gateway.
 
-A view in this process follows the compacted topics of sessions, subscriptions and retained messages; commands go to
-the sessions' owners; messages are published by the schedulers. No gateway is ever spoken to, so it works with any
-number of them.
+An in-memory view follows the compacted topics of sessions, subscriptions and retained messages. Commands go to
+the session owners, and messages are published through the delayed-message schedulers.
 """

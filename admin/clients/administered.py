@@ -1,4 +1,4 @@
-"""What operators do to clients: given as commands or publishes, and seen in the view before it is said to be done."""
+"""Operator actions on clients. Each returns only once its effect is visible in the cluster view."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from admin.clients.commands import PATIENCE, Commanding, Commands
-from admin.clients.errors import ConflictError, NobodyAnswersError, NotFoundError, RejectedError
-from admin.clients.following import Following
-from admin.clients.payloads import Payloads, Reading
-from admin.clients.publishing import Publisher, Publishing
+from admin.clients.commands import TIMEOUT_SECONDS, Commands, CommandSender
+from admin.clients.errors import ClusterTimeoutError, ConflictError, NotFoundError, RejectedError
+from admin.clients.following import KafkaFollower
+from admin.clients.payloads import PayloadReader, Payloads
+from admin.clients.publishing import MessagePublisher, Publisher
+from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.view import ClusterView, follow_cluster
-from admin.clients.waiting import Looking, Waiting
 from admin.clients.writing import Writer
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
 from contracts.errors import TopicError
@@ -26,41 +26,42 @@ from kafkaio import Kafka
 from stores.port import Store
 
 _REFUSALS = {
-    0x83: "what APPLICATIONs share has to be made with `sluicemq share create` first, and the client be connected",
-    0x8F: "an exclusive filter needs a client that is connected, gateways with SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS, and "
-    "no share group in it",
+    0x83: "an APPLICATION's shared subscription requires a topic from `sluicemq share create` and a connected client",
+    0x8F: "an exclusive filter requires a connected client, gateways with SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS, and "
+    "no share prefix",
     0x97: "another client holds this exclusive filter",
 }
-"""Reason codes of SUBACK that can be told in other words."""
+"""Explanations of SUBACK reason codes."""
 _FAILED = 0x80
 _NO_SUBSCRIPTION = 0x11
-_LOOK = 0.3  # seconds for a client that is just coming or going to have done so
+_RETRY_SECONDS = 0.3  # lets a client finish connecting or disconnecting
 
 
 @dataclass
 class AdministeredClients:
-    """All that the API's routes need of a cluster."""
+    """The client operations behind the API's routes."""
 
     view: ClusterView
-    commands: Commanding
-    publisher: Publishing
-    payloads: Reading
-    waiting: Looking
+    commands: CommandSender
+    publisher: MessagePublisher
+    payloads: PayloadReader
+    waiting: QueueCounter
     close: Callable[[], None] = lambda: None
-    """Let go of all of it."""
+    """Releases all resources."""
 
     def disconnect(self, client_id: str) -> None:
-        """End a client's connection.
+        """Disconnect a client.
 
         Raises:
-            NotFoundError, ConflictError: It has no session, or no connection.
-            NobodyAnswersError: It has one still.
+            NotFoundError: The client has no session.
+            ConflictError: The client is not connected.
+            ClusterTimeoutError: The connection did not end in time.
         """
         before = self._connection(client_id)
-        until = time.monotonic() + PATIENCE
-        answer = self._give(client_id, DISCONNECT)
+        until = time.monotonic() + TIMEOUT_SECONDS
+        answer = self._send(client_id, DISCONNECT)
         if answer.outcome == NOT_CONNECTED:
-            raise ConflictError(f"client {client_id!r} is not connected: there is nothing to disconnect")
+            raise ConflictError(f"client {client_id!r} is not connected")
 
         def is_over() -> bool:
             session = self.view.sessions.get(client_id)
@@ -69,15 +70,15 @@ class AdministeredClients:
         self._await(is_over, until, f"the connection of client {client_id!r} has not ended yet")
 
     def clear(self, client_id: str) -> None:
-        """End a client's session, its connection before: nothing is left of it.
+        """Disconnect a client and delete its session.
 
         Raises:
-            NotFoundError: It has none.
-            NobodyAnswersError: It is not over yet.
+            NotFoundError: The client has no session.
+            ClusterTimeoutError: The session did not end in time.
         """
         before = self._connection(client_id)
-        until = time.monotonic() + PATIENCE
-        self._give(client_id, CLEAR)
+        until = time.monotonic() + TIMEOUT_SECONDS
+        self._send(client_id, CLEAR)
 
         def is_gone() -> bool:
             session = self.view.sessions.get(client_id)
@@ -86,13 +87,13 @@ class AdministeredClients:
         self._await(is_gone, until, f"the session of client {client_id!r} has not ended yet")
 
     def subscribe(self, client_id: str, wanted: Subscription) -> SubscriptionRecord:
-        """Subscribe a client, or change what it has subscribed to; what is in the log then.
+        """Add or update a subscription and return its record from the log.
 
         Raises:
-            RejectedError: There is no such filter.
+            RejectedError: The filter is invalid.
             NotFoundError: The client has no session.
-            ConflictError: It can't be subscribed, as the sentence says.
-            NobodyAnswersError: Nobody has done it in time.
+            ConflictError: The gateway rejected the subscription.
+            ClusterTimeoutError: The change was not confirmed in time.
         """
         filter = _valid(wanted.filter)
         floors = self.commands.newest_publishes()
@@ -100,62 +101,62 @@ class AdministeredClients:
             filter, wanted.qos, wanted.no_local, wanted.retain_as_published, wanted.retain_handling,
             wanted.subscription_id, floors, by_administrator=True,
         )  # fmt: skip
-        until = time.monotonic() + PATIENCE
-        answer = self._give(client_id, CHANGE, (asked,))
+        until = time.monotonic() + TIMEOUT_SECONDS
+        answer = self._send(client_id, CHANGE, (asked,))
         [reason] = answer.reasons or (_FAILED,)
         if reason >= _FAILED:
-            why = _REFUSALS.get(reason, f"the gateway refused it with the reason code 0x{reason:02X}")
-            raise ConflictError(f"client {client_id!r} is not subscribed to {filter!r}: {why}")
-        shown = filter.removeprefix("$exclusive/")  # what the client gets, it gets by this
+            why = _REFUSALS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
+            raise ConflictError(f"cannot subscribe client {client_id!r} to {filter!r}: {why}")
+        shown = filter.removeprefix("$exclusive/")  # the log stores it without the prefix
 
-        def is_there() -> bool:
-            made = self.view.subscriptions.get(client_id, shown)
-            return made is not None and _options(made) == _options(asked)
+        def is_visible() -> bool:
+            record = self.view.subscriptions.get(client_id, shown)
+            return record is not None and _options(record) == _options(asked)
 
-        self._await(is_there, until, "the subscription is made, but is not to be seen yet")
+        self._await(is_visible, until, "the subscription was added but is not visible yet")
         with self.view.reading() as view:
-            made = view.subscriptions.get(client_id, shown)
-        if made is None:
-            raise NotFoundError(f"client {client_id!r} has just ended its subscription to {filter!r}")
-        return made
+            record = view.subscriptions.get(client_id, shown)
+        if record is None:
+            raise NotFoundError(f"client {client_id!r} has just unsubscribed from {filter!r}")
+        return record
 
     def unsubscribe(self, client_id: str, filter: str) -> None:
-        """End a client's subscription.
+        """Remove a client's subscription.
 
         Raises:
-            RejectedError: There is no such filter.
-            NotFoundError: The client has no session, or not that subscription.
-            NobodyAnswersError: Nobody has done it in time.
+            RejectedError: The filter is invalid.
+            NotFoundError: The session or the subscription does not exist.
+            ClusterTimeoutError: The change was not confirmed in time.
         """
         filter = _valid(filter)
-        until = time.monotonic() + PATIENCE
-        answer = self._give(client_id, CHANGE, (), (filter,))
+        until = time.monotonic() + TIMEOUT_SECONDS
+        answer = self._send(client_id, CHANGE, (), (filter,))
         if answer.reasons == (_NO_SUBSCRIPTION,):
             raise NotFoundError(f"client {client_id!r} has no subscription to {filter!r}")
         self._await(
             lambda: self.view.subscriptions.get(client_id, filter) is None, until,
-            "the subscription is ended, but still to be seen",
+            "the subscription was removed but is still visible",
         )  # fmt: skip
 
     def delete_retained(self, topic: str) -> None:
-        """Delete what is retained of a topic, as an empty retained publish does.
+        """Delete a topic's retained message by publishing an empty one.
 
         Raises:
-            NotFoundError: Nothing is.
-            NobodyAnswersError: No gateway has done it in time.
+            NotFoundError: The topic has no retained message.
+            ClusterTimeoutError: The deletion was not confirmed in time.
         """
         with self.view.reading() as view:
             before = view.retained.get(topic)
         if before is None:
-            raise NotFoundError(f"nothing is retained of {topic!r}")
-        until = time.monotonic() + PATIENCE
+            raise NotFoundError(f"no retained message on {topic!r}")
+        until = time.monotonic() + TIMEOUT_SECONDS
         self.publisher.publish(PublishRecord(topic, b"", qos=1, retain=True))
 
         def is_gone() -> bool:
             held = self.view.retained.get(topic)
             return held is None or held.place != before.place
 
-        self._await(is_gone, until, "the message is deleted, but still to be seen")
+        self._await(is_gone, until, "the message was deleted but is still visible")
 
     def _connection(self, client_id: str) -> str:
         with self.view.reading() as view:
@@ -164,40 +165,40 @@ class AdministeredClients:
             raise _no_session(client_id)
         return session.connection
 
-    def _give(
+    def _send(
         self, client_id: str, action: str, subscriptions: tuple[Subscription, ...] = (), filters: tuple[str, ...] = ()
     ) -> CommandAnswer:  # fmt: skip
-        """Give a command until a gateway has it whose connection stays."""
-        until = time.monotonic() + PATIENCE
+        """Send a command, retrying if the client's connection changes meanwhile."""
+        until = time.monotonic() + TIMEOUT_SECONDS
         while True:
-            answer = self.commands.give(client_id, action, subscriptions, filters)
+            answer = self.commands.send(client_id, action, subscriptions, filters)
             if answer.outcome == NO_SESSION:
                 raise _no_session(client_id)
             if answer.outcome != MOVED:
                 return answer
             if time.monotonic() > until:
-                raise NobodyAnswersError(f"client {client_id!r} comes and goes: try again")
-            self.view.follows.wait_for(lambda: False, _LOOK)
+                raise ClusterTimeoutError(f"client {client_id!r} keeps reconnecting: try again")
+            self.view.follower.wait_for(lambda: False, _RETRY_SECONDS)
 
-    def _await(self, is_so: Callable[[], bool], until: float, otherwise: str) -> None:
-        if not self.view.follows.wait_for(is_so, until - time.monotonic()):
-            raise NobodyAnswersError(f"{otherwise}: look again in a moment")
+    def _await(self, predicate: Callable[[], bool], until: float, failure: str) -> None:
+        if not self.view.follower.wait_for(predicate, until - time.monotonic()):
+            raise ClusterTimeoutError(f"{failure}: check again shortly")
 
 
 def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | None) -> AdministeredClients:
-    """Begin to follow a cluster; whether it answers is told by the view.
+    """Start following a cluster without waiting for Kafka; the view reports its availability.
 
     Args:
-        kafka: Bootstrap servers.
-        prefix: First part of all Kafka topic names.
-        open_store: Opens the store of persistent sessions when it is first asked; None: there is none to ask.
+        kafka: The Kafka connection.
+        prefix: The Kafka topic prefix.
+        open_store: Opens the session store on first use; None if no store is configured.
 
     Raises:
-        ContractError: The prefix is none.
+        ContractError: The prefix is invalid.
     """
     topics = KafkaTopics(prefix)
     view, following = follow_cluster(kafka, topics)
-    waiting, writer = Waiting(kafka, topics, open_store), Writer(kafka)
+    waiting, writer = QueuedMessages(kafka, topics, open_store), Writer(kafka)
     following.start()
     return AdministeredClients(
         view, Commands(kafka, topics, writer), Publisher(kafka, topics, writer), Payloads(kafka, topics), waiting,
@@ -205,7 +206,7 @@ def open_clients(kafka: Kafka, prefix: str, open_store: Callable[[], Store] | No
     )  # fmt: skip
 
 
-def _close(following: Following, waiting: Waiting) -> None:
+def _close(following: KafkaFollower, waiting: QueuedMessages) -> None:
     following.stop()
     waiting.close()
 

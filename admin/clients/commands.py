@@ -1,4 +1,4 @@
-"""Commands to the owners of sessions: written into the sessions' own log, answered in a topic of the administration."""
+"""Commands to session owners, sent through the session request log and answered on a reply topic."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import Protocol
 
-from admin.clients.errors import NobodyAnswersError, NotReadyError
+from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.clients.writing import Writer
 from contracts import command_answer, session_event
 from contracts.command_answer import CommandAnswer
@@ -22,46 +22,46 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets, from_end
 from kafkaio.topics import create_topics
 
-PATIENCE = 15.0
-"""Seconds for a command to be answered: a gateway that takes over another's sessions needs about ten."""
+TIMEOUT_SECONDS = 15.0
+"""A gateway needs about ten seconds to take over another's sessions."""
 
 
-class Commanding(Protocol):
-    """Whoever gives commands."""
+class CommandSender(Protocol):
+    """The interface of `Commands`."""
 
-    def give(
+    def send(
         self,
         client_id: str,
         action: str,
         subscriptions: Sequence[Subscription] = (),
         filters: Sequence[str] = (),
     ) -> CommandAnswer:
-        """Have something done to a client's session; blocking, until it is answered."""
+        """Send a command for a client's session and block until it is answered."""
 
     def newest_publishes(self) -> tuple[int, ...]:
-        """The highest offset of each partition of `tbmq.msg.all`: floors of a subscription that is made now."""
+        """Return the last offset of each partition of `tbmq.msg.all`: a new subscription's floors."""
 
 
 class Commands:
-    """Gives commands; from any thread."""
+    """Sends commands through Kafka. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
         self._kafka, self._topics, self._writer = kafka, topics, writer
         self._lock = threading.Lock()
         self._has_topic = False
 
-    def give(
+    def send(
         self,
         client_id: str,
         action: str,
         subscriptions: Sequence[Subscription] = (),
         filters: Sequence[str] = (),
     ) -> CommandAnswer:
-        """Have something done to a client's session.
+        """Send a command for a client's session and block until it is answered.
 
         Raises:
-            NotReadyError: Kafka does not take it: it is not done.
-            NobodyAnswersError: Kafka has it, and nobody has answered in time: it may be done yet.
+            NotReadyError: Kafka is unavailable.
+            ClusterTimeoutError: The command was written but not answered in time; it may still take effect.
         """
         given = CommandGiven(uuid.uuid4().hex, action, tuple(subscriptions), tuple(filters))
         try:
@@ -71,19 +71,19 @@ class Commands:
             with closing(follow(self._kafka, start)) as answers:
                 return self._await(answers, given.command)
         except (KafkaException, KafkaNotReadyError) as error:
-            raise NotReadyError(f"Kafka at {self._kafka} does not take commands: {error}") from error
+            raise NotReadyError(f"cannot send the command through Kafka at {self._kafka}: {error}") from error
 
     def newest_publishes(self) -> tuple[int, ...]:
-        """The highest offset of each partition of `tbmq.msg.all`.
+        """Return the last offset of each partition of `tbmq.msg.all`.
 
         Raises:
-            NotReadyError: Kafka does not tell.
+            NotReadyError: Kafka is unavailable.
         """
         try:
             with Offsets(self._kafka) as offsets:
                 ends = offsets.ends(self._topics.publishes)
         except KafkaException as error:
-            raise NotReadyError(f"Kafka at {self._kafka} does not answer: {error}") from error
+            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
         return tuple(ends[partition] - 1 for partition in sorted(ends))
 
     def _ensure_topic(self) -> None:
@@ -93,18 +93,18 @@ class Commands:
                 self._has_topic = True
 
     def _await(self, answers: Iterator[Message | None], command: str) -> CommandAnswer:
-        until = time.monotonic() + PATIENCE
+        until = time.monotonic() + TIMEOUT_SECONDS
         while time.monotonic() < until:
             message = next(answers)
             if message is None:
                 continue
             try:
                 answer = command_answer.decode(message.key(), message.value())
-            except RecordError:  # of a later version, or nobody's
+            except RecordError:  # malformed, or from a newer version
                 continue
             if answer.command == command:
                 return answer
-        raise NobodyAnswersError(
-            f"no gateway has answered within {PATIENCE:.0f} s, and the command may still take effect: check that a "
-            "coordinator or combined gateway is running, and that the client's node reaches Kafka"
+        raise ClusterTimeoutError(
+            f"no gateway has answered within {TIMEOUT_SECONDS:.0f} s, and the command may still take effect: "
+            "check that a coordinator or combined gateway is running, and that the client's node reaches Kafka"
         )

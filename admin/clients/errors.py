@@ -1,35 +1,35 @@
-"""What goes wrong between the administration and the cluster; each message is one sentence that says what to do.
+"""Errors of administrative operations on a cluster.
 
 ClusterError
-├── NotReadyError      the view is not loaded yet, or Kafka does not answer
-├── NobodyAnswersError no gateway did in time what was asked
-├── NotFoundError      there is no such session, subscription or retained message
-├── ConflictError      what is asked can't be done as things stand
-└── RejectedError      what is asked can never be done
+├── NotReadyError
+├── ClusterTimeoutError
+├── NotFoundError
+├── ConflictError
+└── RejectedError
 """
 
 from __future__ import annotations
 
 
 class ClusterError(Exception):
-    """What was asked was not done, or may not have been."""
+    """The operation failed, or its outcome is unknown."""
 
 
 class NotReadyError(ClusterError):
-    """The cluster is not to be seen."""
+    """The view is still loading, or Kafka is unavailable."""
 
 
-class NobodyAnswersError(ClusterError):
-    """Nobody did what was asked, in time; it may still be done."""
+class ClusterTimeoutError(ClusterError):
+    """The operation was not confirmed in time; it may still take effect."""
 
 
 class NotFoundError(ClusterError):
-    """There is no such thing."""
+    """The session, subscription, retained message or component does not exist."""
 
 
 class ConflictError(ClusterError):
-    """Not now."""
+    """The operation is not possible in the current state."""
 
 
 class RejectedError(ClusterError):
-    """Not ever."""
+    """The request is invalid."""

@@ -1,6 +1,6 @@
-"""Follows Kafka topics from their beginning: what a view has read, how much there is still, and whether Kafka answers.
+"""Reads Kafka topics into views from the beginning, and tracks lag and availability.
 
-It runs in a thread of its own, and tries again for as long as it takes: the administration may be there before Kafka.
+A background thread retries indefinitely, because the admin server may start before Kafka.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from kafkaio.topics import partition_count
 log = logging.getLogger(__name__)
 
 LOADING, UP, UNREACHABLE = "loading", "up", "unreachable"
-"""How a view may stand."""
+"""The states of a view."""
 
-_BATCH = 500  # records that are taken under the lock at a time: some 10 ms, for which who asks has to wait
-_LOOK = 1.0  # seconds between looks at the ends of the topics
-_ANSWER = 3.0  # seconds for Kafka to tell them
-_SILENT = 6.0  # seconds without an answer after which Kafka is said to be gone
-_AGAIN = 1.0  # seconds before what failed is tried again
-_STOP = 5.0  # seconds for the thread to end; it may be waiting for Kafka
+_BATCH_SIZE = 500  # records applied per lock acquisition; blocks readers for about 10 ms
+_POLL_SECONDS = 1.0  # between queries for the end offsets
+_QUERY_TIMEOUT_SECONDS = 3.0
+_UNREACHABLE_AFTER_SECONDS = 6.0  # without a response from Kafka
+_RETRY_SECONDS = 1.0
+_JOIN_SECONDS = 5.0  # the thread may be blocked on Kafka
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,50 +41,50 @@ class Entry:
     partition: int
     offset: int
     at_ms: int
-    """When it was written, ms since 1970."""
+    """The record's timestamp."""
     key: bytes | None
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
-    """How a view stands."""
+class ViewStatus:
+    """A view's state and progress."""
 
     state: str
     """`LOADING`, `UP` or `UNREACHABLE`."""
     detail: str = ""
-    """For people; empty where all is well."""
+    """A human-readable explanation; empty when up."""
     records_read: int = 0
     records_behind: int = 0
-    """Places of the topics that are not read yet, as of a second ago."""
+    """The total lag in offsets, up to a second old."""
     loaded_in_ms: int | None = None
-    """How long it took to read what there was at the start; None until then."""
+    """The duration of the initial load; None until it completes."""
 
 
-class Follows(Protocol):
-    """What a view asks of what follows for it."""
+class Follower(Protocol):
+    """The interface of `KafkaFollower`."""
 
-    def standing(self) -> Standing:
-        """How the view stands."""
+    def status(self) -> ViewStatus:
+        """Return the view's state and progress."""
 
-    def wait_for(self, is_so: Callable[[], bool], seconds: float) -> bool:
-        """Wait until something is so in the view, which is asked under its lock; False if it was not in time."""
-
-
-Take = Callable[[Entry], None]
+    def wait_for(self, predicate: Callable[[], bool], seconds: float) -> bool:
+        """Wait for a predicate, evaluated under the view's lock. Return False on timeout."""
 
 
-class Following:
-    """Hands records to views, under one lock that whoever reads these has to take."""
+RecordHandler = Callable[[Entry], None]
 
-    def __init__(self, kafka: Kafka, views: Mapping[str, Take], lock: threading.RLock) -> None:
-        """Prepare to follow.
+
+class KafkaFollower:
+    """Applies records to views under a lock that their readers must also hold."""
+
+    def __init__(self, kafka: Kafka, views: Mapping[str, RecordHandler], lock: threading.RLock) -> None:
+        """Create the follower without starting it.
 
         Args:
-            kafka: Bootstrap servers.
-            views: Kafka topic → what takes its records, in each partition's order.
-            lock: Held while records are taken.
+            kafka: The Kafka connection.
+            views: The record handler of each topic, called in offset order within a partition.
+            lock: Held while records are applied.
         """
         self._kafka, self._views = kafka, views
         self._changed = threading.Condition(lock)
@@ -94,43 +94,43 @@ class Following:
         self._read = 0
         self._began_at = time.monotonic()
         self._answered_at: float | None = None
-        self._trouble = self._reader_failure = ""
+        self._kafka_error = self._reader_failure = ""
         self._loaded_in_ms: int | None = None
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="view", daemon=True)
 
     def start(self) -> None:
-        """Begin to read."""
+        """Start reading."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Read no more."""
+        """Stop reading."""
         self._stopping.set()
         if self._thread.is_alive():
-            self._thread.join(_STOP)
+            self._thread.join(_JOIN_SECONDS)
 
-    def standing(self) -> Standing:
-        """How the view stands."""
+    def status(self) -> ViewStatus:
+        """Return the view's state and progress."""
         with self._changed:
             behind = sum(max(0, end - self._positions.get(place, 0)) for place, end in self._ends.items())
             answered_at = self._began_at if self._answered_at is None else self._answered_at
-            silent = time.monotonic() - answered_at
-            if silent > _SILENT or (self._answered_at is None and self._trouble):
+            elapsed = time.monotonic() - answered_at
+            if elapsed > _UNREACHABLE_AFTER_SECONDS or (self._answered_at is None and self._kafka_error):
                 state = UNREACHABLE
-                detail = self._trouble or f"Kafka at {self._kafka} has not answered for {silent:.0f} s"
+                detail = self._kafka_error or f"Kafka at {self._kafka} has not answered for {elapsed:.0f} s"
             elif self._reader_failure:
                 state, detail = UNREACHABLE, self._reader_failure
             elif self._loaded_in_ms is None:
                 state = LOADING
-                detail = f"the cluster is still being read: {self._read} records, {behind} to go"
+                detail = f"the cluster view is loading: {self._read} records read, {behind} remaining"
             else:
                 state, detail = UP, ""
-            return Standing(state, detail, self._read, behind, self._loaded_in_ms)
+            return ViewStatus(state, detail, self._read, behind, self._loaded_in_ms)
 
-    def wait_for(self, is_so: Callable[[], bool], seconds: float) -> bool:
-        """Wait until something is so in the views, which is asked under the lock; False if it was not in time."""
+    def wait_for(self, predicate: Callable[[], bool], seconds: float) -> bool:
+        """Wait for a predicate, evaluated under the lock. Return False on timeout."""
         with self._changed:
-            return self._changed.wait_for(is_so, max(0.0, seconds))
+            return self._changed.wait_for(predicate, max(0.0, seconds))
 
     def _run(self) -> None:
         while not self._stopping.is_set():
@@ -138,13 +138,13 @@ class Following:
                 self._follow()
             except (KafkaException, KafkaNotReadyError) as error:
                 self._report(error.args[0].str() if isinstance(error, KafkaException) else str(error))
-            self._stopping.wait(_AGAIN)
+            self._stopping.wait(_RETRY_SECONDS)
 
-    def _report(self, trouble: str) -> None:
-        if trouble != self._trouble:
-            log.warning("Cannot read the cluster's state; retrying: %s", trouble)
+    def _report(self, reason: str) -> None:
+        if reason != self._kafka_error:
+            log.warning("Cannot read the cluster's state; retrying: %s", reason)
         with self._changed:
-            self._trouble = trouble
+            self._kafka_error = reason
             self._changed.notify_all()
 
     def _follow(self) -> None:
@@ -152,13 +152,15 @@ class Following:
         partitions = [
             (topic, number) for topic in self._views for number in range(partition_count(self._kafka, topic))
         ]
-        reader = LogReader(self._kafka, "view", self._take, with_ends=True, batch_size=_BATCH)
+        reader = LogReader(self._kafka, "view", self._take, with_ends=True, batch_size=_BATCH_SIZE)
         reader.start(TopicPartition(*one, self._positions.get(one, 0)) for one in partitions)
         try:
-            with Offsets(self._kafka, timeout=_ANSWER, is_cancelled=self._stopping.is_set) as offsets:
+            with Offsets(
+                self._kafka, timeout=_QUERY_TIMEOUT_SECONDS, is_cancelled=self._stopping.is_set
+            ) as offsets:
                 while not self._stopping.is_set() and reader.failure is None:
                     self._note_ends(offsets.ends_of(partitions))
-                    self._stopping.wait(_LOOK)
+                    self._stopping.wait(_POLL_SECONDS)
         finally:
             reader.stop()
             if reader.failure is not None:
@@ -166,7 +168,7 @@ class Following:
 
     def _note_ends(self, ends: dict[tuple[str, int], int]) -> None:
         with self._changed:
-            self._ends, self._answered_at, self._trouble = ends, time.monotonic(), ""
+            self._ends, self._answered_at, self._kafka_error = ends, time.monotonic(), ""
             if self._first_ends is None:
                 self._first_ends = ends
             self._note_loaded()
@@ -183,8 +185,8 @@ class Following:
                 )  # fmt: skip
                 try:
                     self._views[topic](entry)
-                except RecordError as wrong:
-                    log.warning("record %d:%d of %s is skipped: %s", partition, offset, topic, wrong)
+                except RecordError as error:
+                    log.warning("Skipping malformed record %d:%d of %s: %s", partition, offset, topic, error)
             self._positions.update(batch.positions())
             self._reader_failure = ""
             self._note_loaded()

@@ -1,4 +1,4 @@
-"""Retained messages whole: read again from where the view knows them to stand."""
+"""Reads complete retained messages from Kafka by offset."""
 
 from __future__ import annotations
 
@@ -15,34 +15,34 @@ from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
 
 
-class Reading(Protocol):
-    """Whoever reads retained messages."""
+class PayloadReader(Protocol):
+    """The interface of `Payloads`."""
 
     def read(self, topic: str, place: Place) -> PublishRecord:
-        """The message of a topic; blocking."""
+        """Read a topic's retained message. Blocking."""
 
 
 class Payloads:
-    """Reads from Kafka; from any thread."""
+    """Reads retained messages from Kafka. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
         self._kafka, self._topic = kafka, topics.retained
 
     def read(self, topic: str, place: Place) -> PublishRecord:
-        """The message of a topic that stands at a place.
+        """Read the retained message at a partition and offset.
 
         Raises:
-            NotReadyError: Kafka does not answer.
-            NotFoundError: It stands there no more: it was replaced at this very moment.
+            NotReadyError: Kafka is unavailable.
+            NotFoundError: The message has just been replaced.
         """
         try:
             with RangeReader(self._kafka, timeout=10.0) as ranges:
                 found = ranges.at(self._topic, place.partition, [place.offset])
         except KafkaException as error:
-            raise NotReadyError(f"Kafka at {self._kafka} does not answer: {error}") from error
+            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
         try:
             message = found[place.offset]
             record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
         except (KeyError, RecordError):
-            raise NotFoundError(f"what was retained of {topic!r} is being replaced: try again") from None
+            raise NotFoundError(f"the retained message on {topic!r} is being replaced: try again") from None
         return record

@@ -11,8 +11,8 @@ import uuid
 from contextlib import closing
 from typing import Protocol
 
-from admin.clients.commands import PATIENCE
-from admin.clients.errors import NobodyAnswersError, NotReadyError, RejectedError
+from admin.clients.commands import TIMEOUT_SECONDS
+from admin.clients.errors import ClusterTimeoutError, NotReadyError, RejectedError
 from admin.clients.writing import Writer
 from contracts import delayed_record, publish_record
 from contracts.delayed_record import DELAYED_PREFIX
@@ -29,21 +29,18 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import partition_count
 
 
-class Publishing(Protocol):
-    """Whoever publishes."""
+class MessagePublisher(Protocol):
+    """The interface of `Publisher`."""
 
     def publish(self, record: PublishRecord) -> int:
-        """Publish a message; blocking, until it is published or waits for its time. When that is, ms since 1970."""
+        """Block until the message is published or scheduled, and return its due time in Unix ms."""
 
 
 def due_in(topic: str) -> tuple[str, int]:
-    """The topic that a message is published to, and in how many seconds.
-
-    Args:
-        topic: As given, perhaps `$delayed/<seconds>/<topic>`.
+    """Return the target topic and the delay in seconds, which only `$delayed/<seconds>/<topic>` has.
 
     Raises:
-        RejectedError: Clients may not publish there either.
+        RejectedError: The topic is invalid or reserved.
     """
     try:
         if topic.startswith(DELAYED_PREFIX):
@@ -53,9 +50,7 @@ def due_in(topic: str) -> tuple[str, int]:
     except TopicError as error:
         raise RejectedError(str(error)) from None
     if topic.startswith((SYSTEM_PREFIX, EXCLUSIVE_PREFIX)):
-        raise RejectedError(
-            f"nobody may publish to {topic[:80]!r}: choose a topic that clients may publish to"
-        )
+        raise RejectedError(f"topic {topic[:80]!r} is reserved: choose a topic that clients may publish to")
     return topic, 0
 
 
@@ -69,24 +64,18 @@ def _property_bytes(record: PublishRecord) -> int:
 
 
 class Publisher:
-    """Publishes; from any thread."""
+    """Publishes through the delayed-message log. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, writer: Writer) -> None:
         self._kafka, self._topic, self._writer = kafka, topics.delayed, writer
 
     def publish(self, record: PublishRecord) -> int:
-        """Publish a message.
-
-        Args:
-            record: What; its topic may begin with `$delayed/<seconds>/`.
-
-        Returns:
-            When it is published, ms since 1970.
+        """Publish a message, or schedule a `$delayed/` one, and return its due time in Unix ms.
 
         Raises:
-            RejectedError: It is too large, or clients may not publish there either.
-            NotReadyError: Kafka does not take it: it is not published.
-            NobodyAnswersError: Kafka has it, and no gateway has published it in time: one will as soon as it is there.
+            RejectedError: The message is too large, or its topic is invalid or reserved.
+            NotReadyError: Kafka is unavailable.
+            ClusterTimeoutError: The message was written but not published in time; it will be once a scheduler runs.
         """
         topic, seconds = due_in(record.topic)
         due_at_ms = epoch_ms() + seconds * 1_000
@@ -98,23 +87,23 @@ class Publisher:
         key = delayed_record.encode_key(topic, uuid.uuid4().hex)
         try:
             count = partition_count(self._kafka, self._topic)
-            partition = partition_of(topic.encode(), count)  # as gateways do: one topic, one order
+            partition = partition_of(topic.encode(), count)  # as gateways do, to keep per-topic order
             place = self._writer.write(self._topic, key, record.payload, headers, partition)
             if not seconds:
                 self._await_published(key, *place)
         except (KafkaException, KafkaNotReadyError) as error:
-            raise NotReadyError(f"Kafka at {self._kafka} does not take messages: {error}") from error
+            raise NotReadyError(f"cannot publish through Kafka at {self._kafka}: {error}") from error
         return due_at_ms
 
     def _await_published(self, key: bytes, partition: int, offset: int) -> None:
-        """Wait until a message's tombstone is committed: so is the message, in the same transaction."""
-        until = time.monotonic() + PATIENCE
+        """Wait for the message's tombstone, which commits in the same transaction as the publish."""
+        until = time.monotonic() + TIMEOUT_SECONDS
         with closing(follow(self._kafka, TopicPartition(self._topic, partition, offset + 1))) as records:
             while time.monotonic() < until:
                 message = next(records)
                 if message is not None and message.key() == key and message.value() is None:
                     return
-        raise NobodyAnswersError(
-            f"Kafka has the message, but no gateway has published it within {PATIENCE:.0f} s: check that a "
+        raise ClusterTimeoutError(
+            f"Kafka has the message, but no gateway has published it within {TIMEOUT_SECONDS:.0f} s: check that a "
             "coordinator or combined gateway is running; it will publish the message"
         )

@@ -48,7 +48,7 @@ SORTS: dict[str, Callable[[RetainedMessage], object] | None] = {
 
 @dataclass(frozen=True, slots=True)
 class RetainedQuery:
-    """Which messages are wanted, and in which order."""
+    """The filters and sort order of a list of retained messages."""
 
     search: str = ""
     """A `search.matcher` pattern for topics."""
@@ -78,18 +78,10 @@ class RetainedMessages:
         headers: Sequence[tuple[str, bytes | None]],
         now_ms: int,
     ) -> None:
-        """The next record of the log.
-
-        Args:
-            place: Its partition and offset.
-            at_ms: When it was written.
-            key: Its key.
-            value: Its value.
-            headers: Its headers.
-            now_ms: The current time.
+        """Apply the log's next record, given its (partition, offset) and its timestamp `at_ms`.
 
         Raises:
-            RecordError: It is not of the documented form.
+            RecordError: The record is malformed.
         """
         found = retained_record.decode(key, value, headers)
         size = len(found.record.payload)

@@ -1,4 +1,4 @@
-"""What people look for: a part of a name, or a pattern for all of it."""
+"""Name search by substring or wildcard pattern."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ Matcher = Callable[[str], bool]
 
 
 def matcher(search: str) -> Matcher:
-    """Tells whether a name is what is looked for, whatever its case.
+    """Return a case-insensitive predicate for names.
 
     Args:
-        search: A part of a name; with `*` (anything) or `?` (one character) in it, a pattern for the whole of it.
+        search: A substring, or a pattern for the whole name if it contains `*` (any text) or `?` (one character).
     """
-    sought = search.casefold()
+    needle = search.casefold()
     if not is_pattern(search):
-        return lambda name: sought in name.casefold()
-    pattern = re.compile(fnmatch.translate(sought.replace("[", "[[]")))  # only the two have a meaning
+        return lambda name: needle in name.casefold()
+    pattern = re.compile(fnmatch.translate(needle.replace("[", "[[]")))  # only * and ? are special
     return lambda name: pattern.match(name.casefold()) is not None
 
 
 def is_pattern(search: str) -> bool:
-    """Whether it is a pattern, and not a part."""
+    """Whether `search` contains a wildcard."""
     return "*" in search or "?" in search

@@ -1,4 +1,4 @@
-"""The sessions of the cluster, as `tbmq.client.session` tells."""
+"""An in-memory view of the sessions in `tbmq.client.session`."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ SORTS: dict[str, Callable[[str, SessionRecord], object]] = {
     "connected_at_ms": lambda _, session: session.connected_at_ms,
     "disconnected_at_ms": lambda _, session: session.ended_at_ms,
 }
-"""By what a list may be in order."""
+"""Sort keys."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClientQuery:
-    """Which sessions are wanted, and in which order."""
+    """The filters and sort order of a list of sessions."""
 
     search: str = ""
-    """As `search.matcher` has it, for client ids and user names."""
+    """A `search.matcher` pattern for client ids and user names."""
     connected: bool | None = None
     client_type: str | None = None
     node: str | None = None
@@ -48,27 +48,27 @@ class ClientQuery:
 
 
 @dataclass(frozen=True, slots=True)
-class ApplicationPlace:
-    """How far an APPLICATION is in its Kafka topic."""
+class ApplicationProgress:
+    """An APPLICATION's progress in its Kafka topic."""
 
     floor: int
-    """Everything before this offset is done with."""
+    """All records before this offset are acknowledged."""
     done_above: int
-    """How many are, above it."""
+    """The number of acknowledged records above the floor."""
 
 
 class SessionsView:
-    """Client id → session. Whoever has it takes care that nobody changes it while another reads."""
+    """Client id → session. Not thread-safe."""
 
     def __init__(self) -> None:
         self._sessions: dict[str, SessionRecord] = {}
         self._names = SortedNames()
-        self._places: dict[str, ApplicationPlace] = {}
+        self._places: dict[str, ApplicationProgress] = {}
         self._wills: dict[str, dict[str, KeptWill]] = {}
         self._users: Counter[str] = Counter()
-        """How many sessions have each user name."""
+        """The number of sessions per user name."""
         self.connected = 0
-        """How many have a connection."""
+        """The number of connected clients."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -76,14 +76,14 @@ class SessionsView:
     def take(
         self, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes | None]] = ()
     ) -> None:
-        """The next record of the log.
+        """Apply the log's next record.
 
         Raises:
-            RecordError: It is not of the documented form.
+            RecordError: The record is malformed.
         """
         client_id, part = session_record.decode_key(key)
         if isinstance(part, str | int):
-            return  # subscriptions of all clients stand elsewhere; inbound exchanges are nobody's interest
+            return  # subscriptions have their own view, and inbound QoS 2 state is not shown
         record = None if value is None else session_record.decode(key, value, headers)
         if part is None:
             self._put(client_id, record if isinstance(record, SessionRecord) else None)
@@ -91,7 +91,7 @@ class SessionsView:
             self._places.pop(client_id, None)
             if isinstance(record, Progress):
                 done = sum(1 for _ in offsets_of(record.acked))
-                self._places[client_id] = ApplicationPlace(record.floor, done)
+                self._places[client_id] = ApplicationProgress(record.floor, done)
         elif isinstance(part, WillPart):
             self._put_will(client_id, part.connection, record if isinstance(record, KeptWill) else None)
 
@@ -99,19 +99,19 @@ class SessionsView:
         """A client's session."""
         return self._sessions.get(client_id)
 
-    def place(self, client_id: str) -> ApplicationPlace | None:
-        """How far a persistent APPLICATION is; None where it has yet to begin."""
+    def place(self, client_id: str) -> ApplicationProgress | None:
+        """A persistent APPLICATION's progress; None if it has not recorded any."""
         return self._places.get(client_id)
 
     def will(self, client_id: str) -> KeptWill | None:
-        """The will of a client's connection, or of its last one while that waits; its payload is left out."""
+        """The client's current or pending will, with the payload replaced by its size."""
         session, wills = self._sessions.get(client_id), self._wills.get(client_id, {})
         return None if session is None else wills.get(session.connection)
 
     def find(
         self, query: ClientQuery, offset: int, limit: int
     ) -> tuple[int, list[tuple[str, SessionRecord]]]:
-        """How many sessions there are of those that are wanted, and some of them."""
+        """The number of matches, and one page of them."""
         sessions = self._sessions
         names = self._matching(query)
         if query.sort != "client_id":
@@ -125,7 +125,7 @@ class SessionsView:
         return len(names), [(name, sessions[name]) for name in page]
 
     def _matching(self, query: ClientQuery) -> list[str]:
-        """By client id."""
+        """The matching client ids, sorted."""
         sessions = self._sessions
         names = self._names.ordered(sessions)
         if query.node is not None:
@@ -135,12 +135,12 @@ class SessionsView:
         if query.connected is not None:
             names = [name for name in names if (sessions[name].state == CONNECTED) is query.connected]
         if query.search:
-            is_sought = matcher(query.search)
-            users = {user for user in self._users if is_sought(user)}
-            if users:  # seldom: so the sessions need not be looked at
-                names = [name for name in names if is_sought(name) or sessions[name].user_name in users]
+            is_match = matcher(query.search)
+            users = {user for user in self._users if is_match(user)}
+            if users:  # rare, so most searches skip the session lookups
+                names = [name for name in names if is_match(name) or sessions[name].user_name in users]
             else:
-                names = [name for name in names if is_sought(name)]
+                names = [name for name in names if is_match(name)]
         return names
 
     def _put(self, client_id: str, session: SessionRecord | None) -> None:
@@ -158,7 +158,7 @@ class SessionsView:
         if before is None:
             self._names.add(client_id)
         self.connected += session.state == CONNECTED
-        self._sessions[client_id] = kept = _kept(session)
+        self._sessions[client_id] = kept = _compact(session)
         if kept.user_name is not None:
             self._users[kept.user_name] += 1
 
@@ -166,7 +166,7 @@ class SessionsView:
         wills = self._wills.setdefault(client_id, {})
         wills.pop(connection, None)
         if kept is not None:
-            # Of the payload only how long it is will be told, and of the properties nothing.
+            # The API shows only the payload's size and no properties.
             size = str(len(kept.will.payload)).encode()
             headers = tuple(one for one in kept.will.headers if one[0] in (QOS, RETAIN))
             wills[connection] = replace(kept, will=replace(kept.will, payload=size, headers=headers))
@@ -174,10 +174,10 @@ class SessionsView:
             del self._wills[client_id]
 
 
-def _kept(session: SessionRecord) -> SessionRecord:
-    """A session as it is kept: what few values repeat in many is there once, and what nobody looks at, not at all.
+def _compact(session: SessionRecord) -> SessionRecord:
+    """Save memory by interning common strings and dropping unused fields.
 
-    Named field by field: `dataclasses.replace` takes as long as all the rest of reading a record.
+    Avoids `dataclasses.replace`, which would double the time per record.
     """
     user = session.user_name
     return SessionRecord(

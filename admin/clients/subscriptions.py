@@ -1,4 +1,4 @@
-"""All subscriptions of the cluster, as `tbmq.client.subscriptions` tells."""
+"""An in-memory view of the subscriptions in `tbmq.client.subscriptions`."""
 
 from __future__ import annotations
 
@@ -19,45 +19,44 @@ SORTS: dict[str, Callable[[SubscriptionRecord], object] | None] = {
     "qos": lambda record: record.qos,
     "node": lambda record: record.node,
 }
-"""By what a list may be in order; None: as it is kept."""
+"""Sort keys; None keeps the order by filter."""
 
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionQuery:
-    """Which subscriptions are wanted, and in which order."""
+    """The filters and sort order of a list of subscriptions."""
 
     search: str = ""
-    """As `search.matcher` has it, for filters and client ids."""
+    """A `search.matcher` pattern for filters and client ids."""
     filter: str | None = None
-    """Exactly this one, as subscribed."""
+    """An exact filter, including any share prefix."""
     topic: str | None = None
-    """Those that match this topic."""
+    """A topic that the filters must match."""
     share_group: str | None = None
     node: str | None = None
     sort: str = "filter"
     descending: bool = False
     client_id: str | None = None
-    """Those of this client."""
 
 
 class SubscriptionsView:
-    """Whoever has it takes care that nobody changes it while another reads."""
+    """All subscriptions, indexed by filter and by client. Not thread-safe."""
 
     def __init__(self) -> None:
         self._records: dict[str, SubscriptionRecord] = {}
-        """By filter as subscribed, U+0000 and client id, so that they sort by filter."""
+        """Keyed by subscribed filter, U+0000 and client id, so that the keys sort by filter."""
         self._names = SortedNames()
         self._filters: dict[str, str | set[str]] = {}
-        """What each client has subscribed to; one alone, as many have, is no set yet."""
+        """Each client's filters. A single filter, the common case, is stored without a set."""
 
     def __len__(self) -> int:
         return len(self._records)
 
     def take(self, key: bytes | None, value: bytes | None) -> None:
-        """The next record of the log.
+        """Apply the log's next record.
 
         Raises:
-            RecordError: It is not of the documented form; what stood there before counts no more.
+            RecordError: The record is malformed; any earlier subscription with its key is removed.
         """
         client_id, filter = subscription_record.decode_key(key)
         if value is None:
@@ -72,22 +71,22 @@ class SubscriptionsView:
         if name not in self._records:
             self._names.add(name)
             self._add(client_id, sys.intern(filter))
-        self._records[name] = _kept(record)
+        self._records[name] = _compact(record)
 
     def count(self, client_id: str) -> int:
-        """How many a client has."""
+        """The number of a client's subscriptions."""
         return len(self._of(client_id))
 
     def of_client(self, client_id: str) -> list[SubscriptionRecord]:
-        """Those of a client, by filter."""
+        """A client's subscriptions, sorted by filter."""
         return [self._records[filter + SEPARATOR + client_id] for filter in sorted(self._of(client_id))]
 
     def get(self, client_id: str, filter: str) -> SubscriptionRecord | None:
-        """One of a client."""
+        """A client's subscription to a filter."""
         return self._records.get(filter + SEPARATOR + client_id)
 
     def find(self, query: SubscriptionQuery, offset: int, limit: int) -> tuple[int, list[SubscriptionRecord]]:
-        """How many subscriptions there are of those that are wanted, and some of them."""
+        """The number of matches, and one page of them."""
         names, records = self._matching(query), self._records
         by = SORTS[query.sort]
         if by is not None:
@@ -97,7 +96,7 @@ class SubscriptionsView:
         return len(names), [records[name] for name in names[offset : offset + limit]]
 
     def _matching(self, query: SubscriptionQuery) -> list[str]:
-        """Their names in `_records`, by filter."""
+        """The matching keys of `_records`, sorted."""
         records = self._records
         names = self._names.ordered(records)
         if query.client_id is not None:
@@ -106,17 +105,17 @@ class SubscriptionsView:
             start = query.filter + SEPARATOR
             names = [name for name in names if name.startswith(start)]
         if query.search:
-            is_sought = matcher(query.search)
+            is_match = matcher(query.search)
             if is_pattern(query.search):
-                names = [name for name in names if any(map(is_sought, name.split(SEPARATOR)))]
-            else:  # a part of either is a part of both together
-                names = [name for name in names if is_sought(name)]
+                names = [name for name in names if any(map(is_match, name.split(SEPARATOR)))]
+            else:  # a substring search needs no split
+                names = [name for name in names if is_match(name)]
         if query.node is not None:
             names = [name for name in names if records[name].node == query.node]
         if query.share_group is not None:
             names = [name for name in names if records[name].share_group == query.share_group]
         if query.topic is not None:
-            # Hardly any other filter is looked at any closer.
+            # A cheap check of the first level rules out most filters.
             starts = ("+", "#", query.topic.partition("/")[0], SHARE_PREFIX)
             near = [name for name in names if name.startswith(starts)]
             filters = {records[name].filter for name in near}
@@ -149,10 +148,10 @@ class SubscriptionsView:
             del self._filters[client_id]
 
 
-def _kept(record: SubscriptionRecord) -> SubscriptionRecord:
-    """A subscription as it is kept: filters, and what few values repeat, are there once.
+def _compact(record: SubscriptionRecord) -> SubscriptionRecord:
+    """Save memory by interning filters and other common strings.
 
-    Named field by field: `dataclasses.replace` takes as long as all the rest of reading a record.
+    Avoids `dataclasses.replace`, which would double the time per record.
     """
     return SubscriptionRecord(
         record.client_id, sys.intern(record.filter), sys.intern(record.node), record.qos, record.share_group,

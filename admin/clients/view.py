@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from admin.clients.errors import NotReadyError
-from admin.clients.following import UP, Entry, Following, Follows
+from admin.clients.following import UP, Entry, Follower, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView
@@ -17,51 +17,50 @@ from kafkaio import Kafka
 
 
 class ClusterView:
-    """What is known of the cluster; read it within `reading`."""
+    """Sessions, subscriptions and retained messages. Access them inside `reading`."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
         self.sessions = SessionsView()
         self.subscriptions = SubscriptionsView()
         self.retained = RetainedMessages()
-        self.follows: Follows
-        """What feeds it."""
+        self.follower: Follower
 
     @contextmanager
     def reading(self) -> Iterator[ClusterView]:
-        """Nothing changes within.
+        """Lock the view against updates.
 
         Raises:
-            NotReadyError: It is not loaded yet, or Kafka does not answer, so that nobody knows what has changed.
+            NotReadyError: The view is still loading, or may be stale because Kafka is unavailable.
         """
-        standing = self.follows.standing()
-        if standing.state != UP:
-            raise NotReadyError(f"{standing.detail}: try again in a moment")
+        status = self.follower.status()
+        if status.state != UP:
+            raise NotReadyError(f"{status.detail}: try again in a moment")
         with self.lock:
             self.retained.expire(epoch_ms())
             yield self
 
     def take_session(self, entry: Entry) -> None:
-        """A record of `tbmq.client.session`."""
+        """Apply a record of `tbmq.client.session`."""
         self.sessions.take(entry.key, entry.value, entry.headers)
 
     def take_subscription(self, entry: Entry) -> None:
-        """A record of `tbmq.client.subscriptions`."""
+        """Apply a record of `tbmq.client.subscriptions`."""
         self.subscriptions.take(entry.key, entry.value)
 
     def take_retained(self, entry: Entry) -> None:
-        """A record of `tbmq.msg.retained`."""
+        """Apply a record of `tbmq.msg.retained`."""
         place = entry.partition, entry.offset
         self.retained.take(place, entry.at_ms, entry.key, entry.value, entry.headers, epoch_ms())
 
 
-def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, Following]:
-    """A view, and what feeds it once it is started."""
+def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, KafkaFollower]:
+    """Return a view and its follower, which the caller starts."""
     view = ClusterView()
     views = {
         topics.sessions: view.take_session,
         topics.subscriptions: view.take_subscription,
         topics.retained: view.take_retained,
     }
-    view.follows = following = Following(kafka, views, view.lock)
+    view.follower = following = KafkaFollower(kafka, views, view.lock)
     return view, following

@@ -1,4 +1,4 @@
-"""Writes single records, now or never."""
+"""Synchronous writes of single records, with a timeout."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.clients import new_producer
 from kafkaio.records import position_of
 
-_WRITTEN = 10.0  # seconds for Kafka to take a record; it is never written after that
-_SLACK = 2.0  # seconds more until it is told that it was not
-_STEP = 0.05  # seconds that a poll may wait: another thread's may be the one that hears of ours
+_DELIVERY_TIMEOUT_SECONDS = 10.0  # the producer stops retrying after this
+_REPORT_SECONDS = 2.0  # extra time for the delivery report
+_POLL_SECONDS = 0.05  # short, because another thread's poll may serve our callback
 
 
 class Writer:
-    """One producer, made when it is first needed; for any thread."""
+    """A lazily created producer. Thread-safe."""
 
     def __init__(self, kafka: Kafka) -> None:
-        # Unlike a gateway's, who keeps what is not written: here somebody waits, and may ask again.
+        # Unlike a gateway's producer, this one gives up: the caller is waiting and can retry.
         self._kafka = kafka
         self._lock = threading.Lock()
         self._producer: Producer | None = None
@@ -29,39 +29,41 @@ class Writer:
         self, topic: str, key: bytes, value: bytes | None, headers: Sequence[tuple[str, bytes]] = (),
         partition: int = -1,
     ) -> tuple[int, int]:  # fmt: skip
-        """Write a record, and wait until Kafka has it on all replicas; its partition and offset.
+        """Write a record, wait for all in-sync replicas, and return its partition and offset.
 
         Raises:
-            KafkaException: Kafka has not taken it, and will not.
+            KafkaException: The write was not acknowledged and will not be retried.
         """
-        producer = self._made()
-        told: queue.SimpleQueue[tuple[KafkaError | None, Message]] = queue.SimpleQueue()
+        producer = self._get_producer()
+        reports: queue.SimpleQueue[tuple[KafkaError | None, Message]] = queue.SimpleQueue()
         try:
             producer.produce(
-                topic, value, key, partition, on_delivery=lambda error, message: told.put((error, message)),
+                topic, value, key, partition, on_delivery=lambda error, message: reports.put((error, message)),
                 headers=list(headers),
             )  # fmt: skip
         except BufferError:
             raise KafkaException(KafkaError(KafkaError._QUEUE_FULL)) from None
-        until = time.monotonic() + _WRITTEN + _SLACK
-        while told.empty() and time.monotonic() < until:
-            producer.poll(_STEP)
+        until = time.monotonic() + _DELIVERY_TIMEOUT_SECONDS + _REPORT_SECONDS
+        while reports.empty() and time.monotonic() < until:
+            producer.poll(_POLL_SECONDS)
         try:
-            error, message = told.get_nowait()
+            error, message = reports.get_nowait()
         except queue.Empty:
             error, message = KafkaError(KafkaError._TIMED_OUT), None
         if error is not None or message is None:
-            self._forget(producer)  # the next one is made anew, for this may have failed for good
+            self._discard(producer)  # the error may be fatal to this producer
             raise KafkaException(error)
         return position_of(message)
 
-    def _made(self) -> Producer:
+    def _get_producer(self) -> Producer:
         with self._lock:
             if self._producer is None:
-                self._producer = new_producer(self._kafka, {"message.timeout.ms": round(_WRITTEN * 1_000)})
+                self._producer = new_producer(
+                    self._kafka, {"message.timeout.ms": round(_DELIVERY_TIMEOUT_SECONDS * 1_000)}
+                )
             return self._producer
 
-    def _forget(self, producer: Producer) -> None:
+    def _discard(self, producer: Producer) -> None:
         with self._lock:
             if self._producer is producer:
                 self._producer = None

@@ -1,13 +1,14 @@
-"""What can be known of a running cluster, for the API and for `sluicemq status`: from Kafka and the databases alone.
+"""Cluster monitoring for the API and `sluicemq status`, from Kafka and the databases.
 
-states     the state records of gateways, router and sinks, read by a thread
-problems   what is wrong according to them
-overview   both in a few numbers and warnings
-nodes      gateways and router with all their details
-topic_list Kafka topics, and what about them is not as it must be
-kafka      Kafka topics, consumer groups and offsets
-readers    who reads which Kafka topic, and how far behind it is
-receivers  who would receive a message
-sinks      how far the sinks' databases have the logs
-cluster    all of it, opened once
+states     the state records of nodes, routers and sinks, read by a thread
+problems   warnings derived from them
+overview   key figures and warnings
+nodes      details of the nodes and the active router
+routers    active and standby routers
+topic_list Kafka topics and their configuration drift
+kafka      queries for topics, consumer groups and offsets
+readers    consumers and their lag
+receivers  the subscribers that would receive a message
+sinks      the offsets stored in the sinks' databases
+cluster    the entry point to all of these
 """

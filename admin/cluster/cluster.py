@@ -1,4 +1,4 @@
-"""All that can be known of a cluster, opened once: for the API, and for `sluicemq status`."""
+"""The entry point to cluster monitoring, for the API and `sluicemq status`."""
 
 from __future__ import annotations
 
@@ -23,35 +23,29 @@ from contracts.session_census import Census
 from contracts.state_record import router_key, sink_key
 from kafkaio import Kafka
 
-_CENSUS_SECONDS = 5.0
-"""How old the number of sessions may be: whoever looks asks every other second, and Kafka is not to notice."""
+_SESSION_COUNT_TTL_SECONDS = 5.0
+"""How long the session count is cached, so that polling does not load Kafka."""
 
 
 @dataclass(frozen=True)
 class ClusterSettings:
-    """Where a cluster is."""
+    """How to connect to a cluster."""
 
     kafka: Kafka
-    """Bootstrap servers."""
     topic_prefix: str = DEFAULT_PREFIX
     sinks: SinkUrls = field(default_factory=SinkUrls)
 
 
 class ObservedCluster:
-    """One cluster; close it at the end. Its methods block, and may be called from several threads."""
+    """A monitored cluster. Methods are blocking and thread-safe; call `close` when done."""
 
     def __init__(
         self, settings: ClusterSettings, reader: States | None = None, kafka: KafkaObserver | None = None
     ) -> None:
-        """Begin to read; nothing is waited for.
-
-        Args:
-            settings: Where it is.
-            reader: A test's own.
-            kafka: The same.
+        """Start reading without waiting for Kafka. Tests pass fakes as `reader` and `kafka`.
 
         Raises:
-            AdminError: The prefix cannot be.
+            AdminError: The topic prefix is invalid.
         """
         try:
             self.names = KafkaTopics(settings.topic_prefix)
@@ -69,25 +63,25 @@ class ObservedCluster:
 
     @property
     def states(self) -> States:
-        """What the parts have said of themselves, all that there was when this was opened.
+        """The components' state records, after the initial load.
 
         Raises:
-            KafkaUnavailableError: That has not been read yet; nothing is known.
+            KafkaUnavailableError: The initial load has not completed.
         """
         if not self._reader.wait():
-            why = self._reader.trouble or "it takes long to read what gateways say of themselves: try again"
+            why = self._reader.trouble or "the state records are still loading: try again"
             raise KafkaUnavailableError(f"Kafka at {self._bootstrap}: {why}.")
         return self._reader
 
     def overview(self) -> Overview:
-        """The cluster in a few numbers; while Kafka is away, as it was last.
+        """Return the overview, from the last known states while Kafka is unavailable.
 
         Raises:
-            KafkaUnavailableError: Nothing is known yet.
+            KafkaUnavailableError: The initial load has not completed.
         """
         states = self.states
         census, why = self._sessions()
-        # Whether Kafka can be reached, whoever asks it for the number of sessions has just found out.
+        # The session count query is the more recent test of whether Kafka is reachable.
         trouble = states.trouble if states.trouble != GONE else None
         return overview(states.view, census, trouble or why)
 
@@ -98,14 +92,14 @@ class ObservedCluster:
 
     @property
     def node_roles(self) -> dict[str, str]:
-        """Their roles, by node id."""
+        """Each node's role, by node id."""
         return {state.node: state.role for state, _ in self.states.view.gateways()}
 
     def table(self) -> list[TablePartition]:
-        """How far the router's table is in each partition of the subscription log.
+        """Return the route table's position in each partition of the subscription log.
 
         Raises:
-            KafkaUnavailableError: Kafka does not answer.
+            KafkaUnavailableError: Kafka is unavailable.
         """
         versions, topic = table_version(self.states.view), self.names.subscriptions
         ends = self.kafka.ends((topic, number) for number in range(len(versions)))
@@ -116,7 +110,7 @@ class ObservedCluster:
 
     @property
     def share_strategies(self) -> dict[str, str]:
-        """Strategies of share groups by name, that of all others under the empty name, as living gateways have them."""
+        """The running gateways' strategy for each share group; the empty name holds the default."""
         gateways = self.states.view.gateways()
         found: dict[str, str] = {}
         for state, seen in gateways:
@@ -125,7 +119,7 @@ class ObservedCluster:
         return found
 
     def forget(self, key: bytes) -> None:
-        """Take a part off the list of those that say how they are."""
+        """Delete a component's state record."""
         self._reader.forget(key)
 
     def forget_sink(self, name: str) -> None:
@@ -145,20 +139,20 @@ class ObservedCluster:
         self.forget(router_key(router_id))
 
     def close(self) -> None:
-        """Let go of everything."""
+        """Disconnect from Kafka and the databases."""
         self._reader.close()
         self.kafka.close()
         self.sinks.close()
 
     def _sessions(self) -> tuple[Census | None, str | None]:
-        """How many there are; or None, and why that is not known."""
+        """Return the session count, or None and the error."""
         with self._counting:
             if time.monotonic() >= self._counted_until:
                 try:
                     self._counted = self.readers.census(), None
                 except KafkaUnavailableError as error:
                     self._counted = None, str(error).rstrip(".")
-                self._counted_until = time.monotonic() + _CENSUS_SECONDS
+                self._counted_until = time.monotonic() + _SESSION_COUNT_TTL_SECONDS
             return self._counted
 
 
@@ -171,7 +165,7 @@ def _require_retired(kind: str, name: str, known: Mapping[str, Seen]) -> None:
 
 @contextmanager
 def open_cluster(settings: ClusterSettings) -> Iterator[ObservedCluster]:
-    """A cluster for the length of the block."""
+    """Open a cluster and close it on exit."""
     cluster = ObservedCluster(settings)
     try:
         yield cluster

@@ -27,11 +27,11 @@ Place = Partition
 
 @dataclass
 class KafkaObserver:
-    """Blocking; may be called from several threads, which take turns. Each method raises `KafkaUnavailableError`."""
+    """Blocking queries, serialized across threads. Each can raise `KafkaUnavailableError`."""
 
     bootstrap: Kafka
     _inspector: Inspector | None = None
-    _turn: threading.Lock = field(default_factory=threading.Lock)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
     _retry_at: float = 0.0
 
     def __post_init__(self) -> None:
@@ -39,29 +39,29 @@ class KafkaObserver:
 
     @contextmanager
     def topics(self) -> Iterator[TopicAdministration]:
-        """To create and remove Kafka topics, for the length of the block."""
+        """Open an admin client to create and delete topics."""
         with topic_administration(self.bootstrap) as administration:
             yield administration
 
     def partitions(self, prefix: str = "") -> dict[str, list[dict[str, Any]]]:
         """The partition metadata of each Kafka topic whose name has this prefix."""
-        with self._asking() as inspector:
+        with self._connected() as inspector:
             return {name: found for name, found in inspector.partitions().items() if name.startswith(prefix)}
 
     def configs(self, names: Collection[str]) -> dict[str, dict[str, str]]:
-        """The settings made on each topic itself."""
-        with self._asking() as inspector:
+        """Each topic's configuration overrides."""
+        with self._connected() as inspector:
             return {name: state.config for name, state in inspector.describe(names).items()}
 
     def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
         """By Kafka topic, the bytes of one replica."""
-        with self._asking() as inspector:
+        with self._connected() as inspector:
             return inspector.sizes(partitions)
 
     def bounds(self, places: Iterable[Place]) -> dict[Place, tuple[int, int]]:
         """The start and end offsets of partitions."""
         wanted = set(places)
-        with self._asking():
+        with self._connected():
             starts = {topic: self._offsets.starts(topic) for topic in {topic for topic, _ in wanted}}
             ends = self._offsets.ends_of(wanted)
         return {(topic, number): (starts[topic][number], end) for (topic, number), end in ends.items()}
@@ -70,28 +70,28 @@ class KafkaObserver:
         """The end offsets of partitions."""
         if not (wanted := set(places)):
             return {}
-        with self._asking():
+        with self._connected():
             return self._offsets.ends_of(wanted)
 
     def group_names(self) -> list[str]:
         """All consumer groups, by name."""
-        with self._asking() as inspector:
+        with self._connected() as inspector:
             return inspector.group_names()
 
     def groups(self, names: Collection[str]) -> list[Group]:
-        """These consumer groups."""
-        with self._asking() as inspector:
+        """Describe consumer groups."""
+        with self._connected() as inspector:
             return inspector.groups(names)
 
     def close(self) -> None:
         """Disconnect."""
-        with self._turn:
+        with self._lock:
             self._drop()
 
     @contextmanager
-    def _asking(self) -> Iterator[Inspector]:
-        if not self._turn.acquire(timeout=RETRY_SECONDS):
-            raise KafkaUnavailableError(f"Kafka at {self.bootstrap} does not answer in time.")
+    def _connected(self) -> Iterator[Inspector]:
+        if not self._lock.acquire(timeout=RETRY_SECONDS):
+            raise KafkaUnavailableError(f"Timed out waiting for Kafka at {self.bootstrap}.")
         try:
             self._inspector = self._inspector or self._connect()
             yield self._inspector
@@ -104,7 +104,7 @@ class KafkaObserver:
                 f"Cannot get offsets from Kafka at {self.bootstrap}: {error.args[0].str()}."
             ) from error
         finally:
-            self._turn.release()
+            self._lock.release()
 
     def _connect(self) -> Inspector:
         if time.monotonic() < self._retry_at:

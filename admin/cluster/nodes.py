@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from admin.cluster.overview import UNKNOWN, life_of, summary
+from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.states import LIVING, StateView
 from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen, SpoolState
 from telemetry.counters import Counters
@@ -49,9 +49,9 @@ class TablePartition:
 
     partition: int
     version: int | None
-    """All before this offset is, for certain; null where that is not known."""
+    """All records before this offset are confirmed to be in the table; null if unknown."""
     end: int | None = None
-    """Where the log ends, where Kafka tells; what is not in the table is carried along with messages."""
+    """The log's end offset, if known. Newer subscriptions travel with messages as pending routes."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class RouterDetails:
     """The active router; if there is none, the last that reported."""
 
     state: str
-    """As in `tbmq.sys.state`; `silent` or `unknown` where it says nothing."""
+    """As in `tbmq.sys.state`; `silent` if unresponsive, `unknown` if no router has reported."""
     seen_ms_ago: int | None
     at_ms: int | None
     started_at_ms: int | None
@@ -116,11 +116,11 @@ def nodes_of(view: StateView) -> list[Node]:
 
 
 def router_of(view: StateView) -> RouterDetails:
-    """The router; the ends of the subscription log are left open."""
+    """The router's details, without the subscription log's end offsets."""
     found, short = view.router(), summary(view)
     state = found[0] if found else None
     return RouterDetails(
-        state=life_of(*found) if found else UNKNOWN,
+        state=router_state(*found) if found else UNKNOWN,
         seen_ms_ago=round(1000 * found[1].seconds_ago) if found else None,
         at_ms=state.at_ms if state else None,
         started_at_ms=state.started_at_ms if state else None,
@@ -147,7 +147,7 @@ def router_of(view: StateView) -> RouterDetails:
 
 
 def table_version(view: StateView) -> list[int | None]:
-    """For each partition of the subscription log, what all living gateways have proof of."""
+    """The table version confirmed by all running gateways, per partition of the subscription log."""
     seen = [state.router.table_version for state, one in view.gateways() if one.life == LIVING]
     known = [versions for versions in seen if versions]
     partitions = max(map(len, known), default=0)

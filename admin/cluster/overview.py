@@ -1,4 +1,4 @@
-"""The state of a cluster in a few numbers, and in sentences what is amiss; pure."""
+"""A cluster's key figures and warnings; pure."""
 
 from __future__ import annotations
 
@@ -14,20 +14,20 @@ from contracts.session_census import Census
 from contracts.state_record import FailingCheck, Rates, RouterState
 
 UNKNOWN = "unknown"
-"""The router's state where it has never said anything."""
+"""The router's state before any has reported."""
 FAILING = "failing"
 """A sink's state while it runs and a check fails."""
 
 
 @dataclass(frozen=True)
 class Sessions:
-    """Sessions of clients."""
+    """Session counts."""
 
     connected: int
     total: int | None
-    """Connected or not; null while Kafka does not tell."""
+    """Connected or not; null while Kafka is unavailable."""
     applications: int | None
-    """Of these, persistent ones of APPLICATIONs."""
+    """The persistent APPLICATION sessions among them."""
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,7 @@ class Nodes:
     silent: list[str]
     stopped: list[str]
     roles: dict[str, int] = field(default_factory=dict)
-    """How many of the living nodes have each role."""
+    """The number of running nodes per role."""
 
 
 @dataclass(frozen=True)
@@ -46,14 +46,14 @@ class RouterSummary:
     """The active router, from its reports and the coordinators' probes."""
 
     state: str
-    """As in `tbmq.sys.state`; `silent` or `unknown` where it says nothing."""
+    """As in `tbmq.sys.state`; `silent` if unresponsive, `unknown` if no router has reported."""
     generation: int | None
     latency_p50_ms: float | None
     """The median of the gateways' medians."""
     latency_p99_ms: float | None
-    """That of the gateway that sees the highest."""
+    """The highest p99 of any gateway."""
     backlog: int | None
-    """Records of `tbmq.msg.all` that are not proven to be routed; null where no gateway knows."""
+    """Records of `tbmq.msg.all` not yet confirmed as routed; null if unknown."""
     failing: tuple[FailingCheck, ...] = ()
 
 
@@ -71,7 +71,7 @@ class SinkSummary:
 
 @dataclass(frozen=True)
 class Overview:
-    """All of it."""
+    """A cluster's key figures and warnings."""
 
     at_ms: int
     messages: Rates
@@ -80,7 +80,7 @@ class Overview:
     nodes: Nodes
     router: RouterSummary
     warnings: list[str]
-    """For people; none when all is well."""
+    """Human-readable; empty if the cluster is healthy."""
     sinks: list[SinkSummary] = field(default_factory=list)
     security_warnings: list[str] = field(default_factory=list)
     """Insecure settings, which do not affect health."""
@@ -88,12 +88,12 @@ class Overview:
 
 
 def overview(view: StateView, census: Census | None, trouble: str | None = None) -> Overview:
-    """Make it.
+    """Build the overview.
 
     Args:
-        view: What the parts have said.
-        census: How many sessions there are; None where Kafka does not tell.
-        trouble: Why nothing comes from Kafka.
+        view: The components' state records.
+        census: The session count; None while Kafka is unavailable.
+        trouble: Why Kafka cannot be read.
     """
     gateways = view.gateways()
     living = [state for state, seen in gateways if seen.life == LIVING]
@@ -108,7 +108,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         messages=total([state.messages for state in living]),
         sessions=Sessions(
             connected,
-            # Owners count in each transaction, gateways every few seconds: whoever is connected has a session.
+            # The two counts are sampled at different times, but every connected client has a session.
             None if census is None else max(census.sessions, connected),
             None if census is None else census.applications,
         ),
@@ -134,14 +134,14 @@ def total(rates: Sequence[Rates]) -> Rates:
 
 
 def summary(view: StateView) -> RouterSummary:
-    """What is known of the router."""
+    """Summarize the router's state."""
     seen = [state.router for state, seen in view.gateways() if seen.life == LIVING]
     latencies = [one.latency_ms for one in seen if one.latency_ms is not None]
     backlogs = [one.backlog for one in seen if one.backlog is not None]
     router = view.router()
     generations = [one.generation for one in seen if one.generation is not None]
     return RouterSummary(
-        state=UNKNOWN if router is None else life_of(*router),
+        state=UNKNOWN if router is None else router_state(*router),
         generation=router[0].generation if router else max(generations, default=None),
         latency_p50_ms=round(median(one.p50 for one in latencies), 2) if latencies else None,
         latency_p99_ms=max((one.p99 for one in latencies), default=None),
@@ -150,8 +150,8 @@ def summary(view: StateView) -> RouterSummary:
     )
 
 
-def life_of(state: RouterState, seen: Seen) -> str:
-    """What the router says that it is, or that it says nothing any more."""
+def router_state(state: RouterState, seen: Seen) -> str:
+    """The router's reported state, or `SILENT` if it is unresponsive."""
     return SILENT if seen.life == SILENT else state.state
 
 

@@ -1,4 +1,4 @@
-"""Who reads which Kafka topic, and how far behind it is: consumer groups, the router, and sinks, in one list."""
+"""The lag of consumer groups, the router and sinks."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from admin.cluster.kafka import Group, KafkaObserver, Place
-from admin.cluster.overview import UNKNOWN, life_of, summary
+from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.sinks import Sinks
 from admin.cluster.states import LIVING, StateView
 from contracts import session_census
@@ -25,33 +25,33 @@ ROUTER = "router"
 
 @dataclass(frozen=True)
 class PartitionLag:
-    """How far behind a reader is in one partition."""
+    """A consumer's lag in one partition."""
 
     topic: str
     partition: int
     offset: int | None
-    """What it reads next; null where it has read nothing yet."""
+    """The next offset to read; null if nothing has been read."""
     end: int
     lag: int
 
 
 @dataclass(frozen=True)
 class Reader:
-    """A reader of Kafka topics."""
+    """A consumer group, the router or a sink."""
 
     name: str
     kind: str
     """`sessions`, `shares`, `delayed`, `intake`, `forwarding`, `application_share`, `router`, `sink` or `other`."""
     state: str
     members: list[str] | None
-    """Null for the router and for sinks, which are no consumer groups."""
+    """Null for the router and sinks, which are not consumer groups."""
     lag: int | None
-    """Records in all partitions; null where it is not known."""
+    """The sum over all partitions; null if unknown."""
     partitions: list[PartitionLag]
 
 
 class Readers:
-    """Lists them; each method raises `KafkaUnavailableError`."""
+    """Lists consumers. Queries can raise `KafkaUnavailableError`."""
 
     def __init__(self, kafka: KafkaObserver, names: KafkaTopics, states: StateView, sinks: Sinks) -> None:
         self._kafka = kafka
@@ -60,19 +60,19 @@ class Readers:
         self._sinks = sinks
 
     def names(self, search: str = "") -> list[str]:
-        """Names of all readers: the router, the sinks whose database is known, then consumer groups."""
+        """The matching names: the router, sinks with a configured database, then consumer groups."""
         found = [ROUTER, *self._sinks.names(), *self._kafka.group_names()]
         return [name for name in found if search.casefold() in name.casefold()]
 
     def describe(self, names: Collection[str]) -> list[Reader]:
-        """These readers, in this order."""
+        """Describe consumers in the given order."""
         sinks = self._sinks.names()
         groups = {
             group.name: group
             for group in self._kafka.groups([name for name in names if name != ROUTER and name not in sinks])
         }
         partitions = {name: len(found) for name, found in self._kafka.partitions().items()}
-        ends = self._kafka.ends(self._asked(groups.values(), partitions, names))
+        ends = self._kafka.ends(self._partitions_read(groups.values(), partitions, names))
         found = []
         for name in names:
             if name == ROUTER:
@@ -84,7 +84,7 @@ class Readers:
         return found
 
     def census(self) -> Census:
-        """How many sessions there are in the whole cluster."""
+        """Count the cluster's sessions."""
         total = Census()
         for group in self._kafka.groups([sessions_group(self._names.prefix)]):
             for (topic, _), (_, metadata) in group.offsets.items():
@@ -93,7 +93,7 @@ class Readers:
         return total
 
     def kind(self, name: str) -> str:
-        """What a consumer group does."""
+        """Classify a consumer group by its name."""
         prefix = self._names.prefix
         kinds = {
             sessions_group(prefix): "sessions",
@@ -106,14 +106,14 @@ class Readers:
             return kinds[name]
         return "application_share" if name.startswith(f"{prefix}.share.") else "other"
 
-    def _asked(
+    def _partitions_read(
         self, groups: Iterable[Group], partitions: Mapping[str, int], names: Collection[str]
     ) -> set[Place]:
         places = {place for group in groups for place in group.offsets}
         topics = {topic for name, topic in self._sinks.names().items() if name in names}
         topics |= {self._names.publishes} if ROUTER in names else set()
         places |= {(topic, number) for topic in topics for number in range(partitions.get(topic, 0))}
-        # A Kafka topic that is gone leaves offsets behind.
+        # Committed offsets can outlive a deleted topic.
         return {(topic, number) for topic, number in places if number < partitions.get(topic, 0)}
 
     def _group(self, group: Group, ends: Mapping[Place, int]) -> Reader:
@@ -123,12 +123,12 @@ class Readers:
             if place in ends
         ]
         kind = self.kind(group.name)
-        # Gateways name themselves by node and process.
+        # A gateway's member name is `<node>:<process>`.
         members = [name if kind == "other" else name.partition(":")[0] for name in group.members]
         return Reader(group.name, kind, group.state, members, sum(one.lag for one in lags), lags)
 
     def _router(self, ends: Mapping[Place, int], partitions: Mapping[str, int]) -> Reader:
-        """The router, as of the newest probes: with many messages its lags are a little high."""
+        """The router's lag as of the latest probes, which slightly overstates it under load."""
         topic, router = self._names.publishes, self._states.router()
         known = [state.router.routed for state, seen in self._states.gateways() if seen.life == LIVING]
         known += [router[0].routed] if router is not None else []
@@ -136,7 +136,7 @@ class Readers:
         for number in range(partitions.get(topic, 0)):
             offset = max((routed[number] for routed in known if number < len(routed)), default=None)
             lags.append(_lag((topic, number), offset, ends.get((topic, number), 0)))
-        state = UNKNOWN if router is None else life_of(*router)
+        state = UNKNOWN if router is None else router_state(*router)
         return Reader(ROUTER, ROUTER, state, None, summary(self._states).backlog, lags)
 
     def _sink(
@@ -145,7 +145,7 @@ class Readers:
         numbers = range(partitions.get(topic, 0))
         positions = self._sinks.positions(name, numbers)
         if positions is None:
-            return Reader(name, "sink", "its database does not answer", None, None, [])
+            return Reader(name, "sink", "database unavailable", None, None, [])
         lags = [_lag((topic, number), positions[number], ends.get((topic, number), 0)) for number in numbers]
         return Reader(name, "sink", "", None, sum(one.lag for one in lags), lags)
 

@@ -1,6 +1,6 @@
-"""Who would receive a message, by the subscriptions that there are, as router, dispatchers and gateways decide; pure.
+"""Predicts a message's receivers from the current subscriptions; pure.
 
-It says nothing of rules of the router's hooks, which may change a message, and nothing of what clients may publish.
+Mirrors the router, dispatchers and gateways, but ignores router hooks and publish authorization.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, routes_of, takes
 from contracts.subscription_record import SubscriptionRecord
 
-MOST_RECEIVERS = 1_000
-"""So many are listed; all are counted."""
+MAX_RECEIVERS = 1_000
+"""Longer lists are truncated; the total counts all receivers."""
 _TARGETS = {
     NODE: "node",
     NODE0: "node",
@@ -23,12 +23,12 @@ _TARGETS = {
     SHARE: "shared",
     APPSHARE: "application_share",
 }
-"""What a target is called for people, by the kind of its route."""
+"""The API's name for each route kind."""
 
 
 @dataclass(frozen=True)
 class Message:
-    """What is published."""
+    """The message to test."""
 
     topic: str
     qos: int = 1
@@ -38,35 +38,35 @@ class Message:
 
 @dataclass(frozen=True)
 class Receiver:
-    """A client that gets it, or, as one of a share group, may."""
+    """A client that would receive the message, or a candidate in a share group."""
 
     client_id: str
     filter: str
-    """As subscribed."""
+    """Including any share prefix."""
     share_group: str | None
     qos: int
-    """At which it comes: the lower of the message's and the subscription's."""
+    """The lower of the message's and the subscription's QoS."""
     no_local: bool
     retain_as_published: bool
     retain_handling: int
     subscription_id: int | None
     target: str
-    """`node`: served while it is connected; `persisted`, `application`: it waits for the client while that is away;
-    `shared`, `application_share`: one member of the group gets it."""
+    """`node`: delivered while connected; `persisted`, `application`: queued while offline;
+    `shared`, `application_share`: delivered to one member of the group.
+    """
     kafka_topic: str
-    """Where the router writes it."""
+    """Where the router writes the message."""
     node: str
-    """The gateway that it is connected to, or was."""
+    """The client's current or last node."""
     is_connected: bool | None
-    """Null where that is not known."""
+    """Null if unknown."""
     is_in_table: bool | None
-    """Whether the router's table has the subscription for certain. Null: it has not all that is newest, and what is
-    newer gateways carry along with messages."""
+    """True if confirmed to be in the route table; null if it may still be a pending route."""
 
 
 @dataclass(frozen=True)
 class ShareGroup:
-    """A share group, one of whose members gets it."""
+    """A share group, of which one member would receive the message."""
 
     group: str
     filter: str
@@ -79,54 +79,57 @@ class ShareGroup:
 
 @dataclass(frozen=True)
 class LeftOut:
-    """A client whose filter matches, and that gets nothing all the same."""
+    """A client whose filter matches but that would not receive the message."""
 
     client_id: str
     filter: str
     why: str
-    """`no_local`: it is the publisher; `offline`: it is kept nothing; `not_served`: nothing is made for it."""
+    """`no_local`: it is the publisher; `offline`: the message is not queued; `not_served`: it has no route."""
 
 
 @dataclass
 class RouteTest:
-    """The answer."""
+    """The result of a route test."""
 
     topic: str
     qos: int
     total: int = 0
-    """How many clients and groups get it."""
+    """The number of receiving clients and groups."""
     is_cut: bool = False
-    """Whether there are more than are listed."""
+    """Whether a list is truncated."""
     receivers: list[Receiver] = field(default_factory=list)
     groups: list[ShareGroup] = field(default_factory=list)
     left_out: list[LeftOut] = field(default_factory=list)
     table: list[TablePartition] = field(default_factory=list)
-    """How far the router's table is in each partition of the subscription log."""
+    """The route table's position in each partition of the subscription log."""
 
 
 @dataclass(frozen=True)
-class Surroundings:
-    """What has to be known of the cluster."""
+class RoutingContext:
+    """The cluster state that a route test needs."""
 
     names: KafkaTopics
     is_connected: Callable[[str], bool | None]
-    """Of a client id."""
+    """Takes a client id."""
     table: Sequence[TablePartition]
-    """Of each partition of the subscription log, what of it the router's table has; empty where nobody knows."""
+    """The route table's position in each partition of the subscription log; empty if unknown."""
     strategies: Mapping[str, str]
-    """Of share groups by name; under the empty name, that of all others."""
+    """By share group; the empty name holds the default."""
 
 
 def route_test(
-    message: Message, matching: Iterable[SubscriptionRecord], around: Surroundings, most: int = MOST_RECEIVERS
+    message: Message,
+    matching: Iterable[SubscriptionRecord],
+    around: RoutingContext,
+    most: int = MAX_RECEIVERS,
 ) -> RouteTest:
-    """Find out.
+    """Determine a message's receivers.
 
     Args:
-        message: What is published.
+        message: The message to test.
         matching: All subscriptions whose filter matches its topic.
-        around: What is known of the cluster.
-        most: How many receivers, groups and left out clients to list of each.
+        around: The cluster state.
+        most: The maximum length of each list in the result.
     """
     found = RouteTest(message.topic, message.qos, table=list(around.table))
     groups: dict[tuple[str, str, str], list[Receiver]] = {}
@@ -153,18 +156,18 @@ def route_test(
 
 
 def _receiver(
-    message: Message, record: SubscriptionRecord, around: Surroundings
+    message: Message, record: SubscriptionRecord, around: RoutingContext
 ) -> tuple[Receiver | None, str]:
-    """How a subscriber gets it; or None, and why not."""
+    """Return the receiver, or None and the reason for its exclusion."""
     routes = [(kind, target) for kind, target in routes_of(record) if takes(kind, message.qos)]
     if not routes:
         return None, "not_served"
     if record.no_local and record.client_id == message.client_id:
         return None, "no_local"
     kind, target = routes[0]
-    # Of a shared subscription its own record tells; dispatchers go by that.
+    # Dispatchers use a shared subscription's own online flag.
     is_connected = around.is_connected(record.client_id) if record.share_group is None else record.online
-    # What goes to a gateway is for those who are connected to it.
+    # A node route reaches only connected clients.
     if kind in (NODE, NODE0) and is_connected is False:
         return None, "offline"
     return (
@@ -199,7 +202,7 @@ def _kafka_topic(names: KafkaTopics, kind: str, target: str) -> str:
     return names.persisted if kind == DEVICE else names.shares
 
 
-def _is_in_table(filter: str, around: Surroundings) -> bool | None:
+def _is_in_table(filter: str, around: RoutingContext) -> bool | None:
     if not around.table:
         return None
     found = around.table[subscription_partition(filter, len(around.table))]

@@ -1,4 +1,4 @@
-"""How far the databases of sinks have the logs: a sink is no consumer group, its place stands with what it writes."""
+"""The offsets of sinks, which store them in their database instead of a consumer group."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from stores.messages import MessageStore
 from stores.port import Store
 
 Positions = Callable[[Iterable[int]], dict[int, int | None]]
-"""Partitions → the next offset of each; None where nothing of it is there."""
+"""Partitions → the next offset of each; None if nothing is stored."""
 
 
 @dataclass(frozen=True)
@@ -28,19 +28,19 @@ class Sink:
 
 @dataclass(frozen=True)
 class SinkUrls:
-    """Where the sinks' databases are; None: it was not told."""
+    """The URLs of the sinks' databases; None if not configured."""
 
     store: str | None = None
-    """Of persistent sessions."""
+    """The session store."""
     messages: str | None = None
     statistics: str | None = None
 
 
 class Sinks:
-    """Opens each database when it is asked first: one that does not answer keeps nobody from the others."""
+    """Opens each database on first use, so that an unavailable one does not affect the others."""
 
     def __init__(self, urls: SinkUrls, topics: KafkaTopics) -> None:
-        """Nothing is opened yet."""
+        """Does not connect yet."""
         self._urls = urls
         self._topics = topics
         self._statistics: StatisticsStore | None = None
@@ -48,31 +48,31 @@ class Sinks:
 
     @property
     def has_statistics(self) -> bool:
-        """Whether it was told where the statistics are."""
+        """Whether a statistics store is configured."""
         return self._urls.statistics is not None
 
     def statistics(self) -> StatisticsStore:
-        """The statistics; blocking.
+        """Return the statistics store. Blocking.
 
         Raises:
-            StoreError: They are not there, or their database does not answer.
+            StoreError: The store is not configured or is unavailable.
         """
         if self._statistics is None:
             self._statistics = StatisticsStore(self._urls.statistics or "")
         return self._statistics
 
     def names(self) -> dict[str, str]:
-        """The sinks whose database is known, with the Kafka topic that each reads."""
+        """The sinks with a configured database, and the Kafka topic that each reads."""
         urls, topics = self._urls, self._topics
-        told = {
+        sinks = {
             "sink of persistent sessions": (urls.store, topics.persisted),
             "sink of messages": (urls.messages, topics.publishes),
             "sink of statistics": (urls.statistics, topics.historical),
         }
-        return {name: topic for name, (url, topic) in told.items() if url is not None}
+        return {name: topic for name, (url, topic) in sinks.items() if url is not None}
 
     def positions(self, name: str, partitions: Iterable[int]) -> dict[int, int | None] | None:
-        """How far a sink is; None while its database does not answer."""
+        """A sink's next offsets; None while its database is unavailable."""
         try:
             if name not in self._opened:
                 self._opened[name] = self._open(name)
@@ -81,7 +81,7 @@ class Sinks:
             return None
 
     def close(self) -> None:
-        """Let go of the databases."""
+        """Close the databases."""
         for sink in self._opened.values():
             sink.close()
         if self._statistics is not None:

@@ -20,13 +20,13 @@ from kafkaio.reader import LogReader
 LIVING, SILENT, STOPPED = "living", "silent", "stopped"
 _FIRST_LOOK_SECONDS = 25.0
 """To read the whole topic, even if its leader has just frozen."""
-GONE = "Kafka does not answer: check that it runs, and the address"
-"""As trouble: none of its brokers can be reached."""
+GONE = "Kafka is unreachable: check the address and that it is running"
+"""The value of `trouble` while all brokers are down."""
 
 
 @dataclass(frozen=True)
 class Seen:
-    """A part's newest record, and how long ago it came."""
+    """A component's latest state record and its age."""
 
     state: ComponentState
     seconds_ago: float
@@ -42,10 +42,10 @@ class Seen:
 
 @dataclass
 class StateView:
-    """The newest record of each part; pure but for the two clocks.
+    """The latest state record of each component; pure except for the clocks.
 
-    A record that comes while one looks has just been written, whatever the clock of its writer says. Of one that was
-    there before only its time tells how old it is.
+    Records from the initial load are aged by their timestamp. Later ones are aged from their arrival, so the
+    writer's clock skew does not matter.
     """
 
     clock: Callable[[], float] = time.monotonic
@@ -53,7 +53,7 @@ class StateView:
     _found: dict[bytes, tuple[ComponentState, float]] = field(default_factory=dict)
 
     def take(self, key: bytes | None, value: bytes | None, *, is_new: bool) -> None:
-        """Take in a record; one that is not of the documented form is passed over."""
+        """Apply a record, skipping it if it is malformed."""
         if value is None:
             self._found.pop(key or b"", None)
             return
@@ -105,41 +105,36 @@ class StateView:
 
 
 class States(Protocol):
-    """Where a cluster's states come from (`StateReader`)."""
+    """The interface of `StateReader`."""
 
     view: StateView
     trouble: str | None
-    """Why nothing comes from Kafka; None while it answers."""
+    """Why Kafka cannot be read; None while it can."""
 
     def wait(self) -> bool:
-        """Wait until all that there was at first is read; False if that takes long."""
+        """Wait for the initial load. Return False on timeout."""
         ...
 
     def forget(self, key: bytes) -> None:
-        """Take a part off the list; KafkaUnavailableError where Kafka does not take that."""
+        """Delete a component's state record, or raise `KafkaUnavailableError`."""
         ...
 
     def close(self) -> None:
-        """Read no more."""
+        """Stop reading."""
         ...
 
 
 class StateReader:
-    """Reads `tbmq.sys.state` in a thread, from its beginning, for as long as it is open."""
+    """Follows `tbmq.sys.state` from the beginning in a thread."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
-        """Begin to read.
-
-        Args:
-            kafka: Bootstrap servers.
-            topic: The Kafka topic.
-        """
+        """Start reading."""
         self.view = StateView()
         self.trouble: str | None = None
         self._writer = Writer(kafka)
         self._topic = topic
-        self._first_look = threading.Event()
-        self._patient_until = time.monotonic() + _FIRST_LOOK_SECONDS
+        self._loaded = threading.Event()
+        self._load_deadline = time.monotonic() + _FIRST_LOOK_SECONDS
         self._reader = LogReader(
             kafka, "states", self._take, with_ends=True, overrides={"error_cb": self._failed}
         )
@@ -148,29 +143,29 @@ class StateReader:
     @property
     def is_caught_up(self) -> bool:
         """Whether the end of the topic has been reached once."""
-        return self._first_look.is_set()
+        return self._loaded.is_set()
 
     def wait(self) -> bool:
         """See `States`."""
-        # Not from when it is asked: while Kafka is away, those who ask every other second must not pile up here.
-        return self._first_look.wait(max(0.0, self._patient_until - time.monotonic()))
+        # The deadline runs from startup, so that polling callers do not pile up while Kafka is unavailable.
+        return self._loaded.wait(max(0.0, self._load_deadline - time.monotonic()))
 
     def forget(self, key: bytes) -> None:
-        """Write the tombstone of a part; returns when Kafka has it.
+        """Write a component's tombstone and wait for the acknowledgement.
 
         Raises:
-            KafkaUnavailableError: It does not take it.
+            KafkaUnavailableError: The write failed.
         """
         try:
             self._writer.write(self._topic, key, None)
         except KafkaException as error:
             raise KafkaUnavailableError(
-                f"Kafka did not take it off the list ({error.args[0].str()}): try again."
+                f"Cannot delete the state record from Kafka ({error.args[0].str()}): try again."
             ) from error
         self.view.take(key, None, is_new=True)
 
     def close(self) -> None:
-        """Read no more."""
+        """Stop reading."""
         self._reader.stop()
 
     def _take(self, batch: Batch) -> None:
@@ -178,7 +173,7 @@ class StateReader:
             self.view.take(record.key(), record.value(), is_new=self.is_caught_up)
         self.trouble = None if batch.records or batch.ends else self._explain(batch.errors[-1])
         if batch.ends:
-            self._first_look.set()
+            self._loaded.set()
 
     def _explain(self, error: KafkaError) -> str:
         if error.code() in (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC):

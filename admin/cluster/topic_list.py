@@ -1,4 +1,4 @@
-"""The Kafka topics of a cluster, with what about them is not as it must be."""
+"""A cluster's Kafka topics, compared with their expected configuration."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kafkaio.topics import configured_overrides
 
 @dataclass(frozen=True)
 class TopicDifference:
-    """What is not as it must be."""
+    """A difference from a topic's expected configuration."""
 
     setting: str
     """`topic` (it is missing), `partitions`, or the name of a topic setting."""
@@ -33,42 +33,42 @@ class TopicInfo:
 
     name: str
     role: str
-    """What it is for: `publishes`, `subscriptions`, `node`, `application`, … ; `other` where nobody here knows."""
+    """Such as `publishes`, `subscriptions`, `node` or `application`; `other` if unrecognized."""
     partitions: int
-    """0: it is missing."""
+    """0 if the topic is missing."""
     replicas: int
     size_bytes: int
-    """Of one copy."""
+    """Of one replica."""
     records: int
-    """Offsets from the first to the end: of a compacted topic, or of one with transactions, more than there are."""
+    """End minus start offsets; an upper bound for compacted or transactional topics."""
     retention_ms: int | None
-    """Null: the cluster's default, or for ever where it is compacted."""
+    """Null means the broker's default, or unlimited for a compacted topic."""
     is_compacted: bool
     config: dict[str, str]
-    """What differs from the cluster's defaults."""
+    """Topic-level overrides."""
     differences: list[TopicDifference]
 
 
 class TopicList:
-    """Lists them; each method raises `KafkaUnavailableError`."""
+    """Lists Kafka topics. Queries can raise `KafkaUnavailableError`."""
 
     def __init__(self, kafka: KafkaObserver, names: KafkaTopics) -> None:
         self._kafka = kafka
         self._names = names
 
     def names(self, nodes: Mapping[str, str], search: str = "") -> list[str]:
-        """Names of all Kafka topics that are there, or must be, in order.
+        """The sorted names of all existing and expected topics.
 
         Args:
             nodes: The role of each node whose own topics must exist.
-            search: Only names that hold this, whatever its case.
+            search: A case-insensitive substring to filter by.
         """
         present = self._kafka.partitions(f"{self._names.prefix}.").keys()
         found = present | self._wanted({}, nodes).keys()
         return sorted(name for name in found if search.casefold() in name.casefold())
 
     def describe(self, names: Collection[str], nodes: Mapping[str, str]) -> list[TopicInfo]:
-        """These Kafka topics, in this order."""
+        """Describe topics in the given order."""
         present = self._kafka.partitions(f"{self._names.prefix}.")
         there = [name for name in names if name in present]
         publishes = self._names.publishes
@@ -99,7 +99,7 @@ class TopicList:
         return described
 
     def role(self, name: str) -> str:
-        """What a Kafka topic is for."""
+        """Classify a topic by its name."""
         names = self._names
         roles = {
             names.publishes: "publishes", names.subscriptions: "subscriptions", names.persisted: "persisted",
@@ -121,7 +121,7 @@ class TopicList:
     def _wanted(
         self, present: Mapping[str, int], nodes: Mapping[str, str], packet_bytes: int = MAX_PACKET_BYTES
     ) -> dict[str, KafkaTopic]:
-        """What must be there. How many partitions was chosen once; those that go together must have as many."""
+        """The expected topics. Existing partition counts are accepted, but co-partitioned topics must agree."""
         names = self._names
         counts = [
             present.get(name) or default

@@ -1,4 +1,4 @@
-"""The console's calls of the API: its routes, in process, as the user who is logged in."""
+"""In-process API calls on behalf of the logged-in user."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from admin.api.app import PREFIX
 from admin.api.caller import COOKIE, CSRF_HEADER
 
 
-class ProblemAnswer(Exception):  # noqa: N818  (it is what the API answered)
-    """The API answered with a problem document."""
+class ApiError(Exception):
+    """The API returned a problem document."""
 
     def __init__(self, status: int, detail: str, errors: list[dict[str, str]] | None = None) -> None:
-        """`detail` says what to change; `errors` which fields are meant: `where` and `what`."""
+        """`errors` lists invalid fields, each with `where` and `what`."""
         super().__init__(detail)
         self.status = status
         self.detail = detail
@@ -32,7 +32,7 @@ class ProblemAnswer(Exception):  # noqa: N818  (it is what the API answered)
 
 @dataclass(frozen=True)
 class Session:
-    """Who is logged in, as `GET /session` tells."""
+    """The response of `GET /session`."""
 
     user: str
     role: str
@@ -40,46 +40,46 @@ class Session:
 
 
 class Calls:
-    """Calls of one browser's session."""
+    """An API client for one browser session."""
 
     def __init__(self, app: FastAPI, token: str, address: str) -> None:
-        """`token`: the session cookie's value; `address`: where the browser is."""
+        """`token` is the session cookie's value and `address` the browser's IP address."""
         self._app = app
         self._token = token
         self._address = address
         self._csrf_token: str | None = None
 
     async def open(self) -> Session:
-        """Find out who is logged in; needed before anything can be changed.
+        """Fetch the session and its CSRF token. Call this before any modifying request.
 
         Raises:
-            ProblemAnswer: Nobody is.
+            ApiError: The user is not logged in.
         """
         found = await self.get("/session")
         self._csrf_token = found["csrf_token"]
         return Session(found["user"], found["role"], found["csrf_token"])
 
     async def get(self, path: str, **query: Any) -> Any:
-        """Return what a route answers; a parameter that is None is left out.
+        """Send a GET request, omitting parameters that are None, and return the response's JSON.
 
         Raises:
-            ProblemAnswer: It answered with an error.
+            ApiError: The request failed.
         """
         return await self._call("GET", path, query)
 
     async def send(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
-        """Have something changed, and return the answer; None where it has no content.
+        """Send a JSON body and return the response's JSON, or None if it is empty.
 
         Raises:
-            ProblemAnswer: It answered with an error.
+            ApiError: The request failed.
         """
         return await self._call(method, path, query, json=body)
 
     async def send_text(self, path: str, text: str, media_type: str, **query: Any) -> Any:
-        """Send a text that is not JSON.
+        """POST a text body.
 
         Raises:
-            ProblemAnswer: It answered with an error.
+            ApiError: The request failed.
         """
         headers = {"Content-Type": media_type}
         return await self._call("POST", path, query, content=text, headers=headers)
@@ -105,5 +105,5 @@ class Calls:
         try:
             problem = answer.json()
         except ValueError:
-            problem = {"detail": "the administration failed: its log tells more"}
-        raise ProblemAnswer(answer.status_code, problem["detail"], problem.get("errors"))
+            problem = {"detail": "internal error: see the admin server's log"}
+        raise ApiError(answer.status_code, problem["detail"], problem.get("errors"))

@@ -1,4 +1,4 @@
-"""Charts: options of ECharts from series of points. Pure; colours work on light and on dark ground."""
+"""ECharts options for time series, in colours that suit both themes; pure."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import Any
 
 COLOURS = ("#0d8c99", "#c9730a", "#8461d6", "#cc4b6c", "#5f8a1f", "#4a7fd0")
-"""Told apart by those who see few colours, too; lines also end in their names."""
-MOST_IN_A_LINE = 4
+"""Chosen to be distinguishable with colour blindness."""
+LEGEND_ROW_SIZE = 4
 """Names that fit into one line of the legend."""
 _GRID = "rgba(128, 150, 155, 0.25)"
 
 Point = tuple[int, float | None]
-"""When, in ms since 1970, and how much; None leaves a gap."""
+"""Unix ms and a value; None leaves a gap."""
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,7 @@ class Series:
 
 
 def lines(series: Sequence[Series], *, unit: str = "", is_stacked: bool = False) -> dict[str, Any]:
-    """The options of a chart over time."""
+    """Return the options of a line chart."""
     return {
         "color": list(COLOURS),
         "animation": False,
@@ -33,7 +33,7 @@ def lines(series: Sequence[Series], *, unit: str = "", is_stacked: bool = False)
         "grid": {
             "left": 8,
             "right": 12,
-            "top": 34 if len(series) <= MOST_IN_A_LINE else 56,
+            "top": 34 if len(series) <= LEGEND_ROW_SIZE else 56,
             "bottom": 4,
             "containLabel": True,
         },

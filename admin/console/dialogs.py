@@ -1,4 +1,4 @@
-"""Dialogs: a form whose problems show inside it, the question before something is lost, and what is only shown."""
+"""Form, confirmation and read-only dialogs."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from nicegui import ui
 
-from admin.console.calls import ProblemAnswer
+from admin.console.calls import ApiError
 from admin.console.view import View, sentence
 
 
@@ -22,11 +22,11 @@ def form_dialog(
     """Open a form.
 
     Args:
-        title: Its heading.
-        verb: What its button says.
-        fill: Makes its fields.
-        submit: Called when it is sent; the dialog closes unless this raises a ProblemAnswer, which it then shows.
-        is_destructive: Whether something is lost when it is sent.
+        title: The heading.
+        verb: The submit button's label.
+        fill: Creates the fields.
+        submit: Handles submission. If it raises ApiError, the dialog stays open and shows the error.
+        is_destructive: Whether to style the button as destructive.
     """
     with ui.dialog() as dialog, ui.element("div").classes("form"):
         dialog.props["aria-label"] = title
@@ -48,9 +48,9 @@ def form_dialog(
     async def send_it() -> None:
         send.disable()
         try:
-            with page.content:  # What this shows must outlive the dialog.
+            with page.content:  # Elements created here must outlive the dialog.
                 await submit()
-        except ProblemAnswer as answer:
+        except ApiError as answer:
             problem.set_text(sentence(answer.detail))
             problem.set_visibility(True)
         else:
@@ -71,7 +71,7 @@ def confirm(
     *,
     is_destructive: bool = True,
 ) -> None:
-    """Ask before something is done: what will be, and what it means."""
+    """Ask for confirmation, then run `act`."""
 
     def fill() -> None:
         ui.label(consequence)
@@ -90,17 +90,17 @@ def confirm_removal(
     is_destructive: bool = True,
     **query: Any,
 ) -> None:
-    """Ask before something is removed by the API.
+    """Ask for confirmation, then send a DELETE request.
 
     Args:
-        view: The page's.
-        question: What is asked.
-        consequence: What it means.
-        path: The API's, to which DELETE is sent.
-        done: Called when it is removed.
-        verb: What the button says.
-        is_destructive: Whether something is lost.
-        query: What DELETE is sent with.
+        view: The page's context.
+        question: The heading.
+        consequence: The text below it.
+        path: The API path.
+        done: Called after the request succeeds.
+        verb: The button's label.
+        is_destructive: Whether to style the button as destructive.
+        query: The request's query parameters.
     """
 
     async def act() -> None:
@@ -111,7 +111,7 @@ def confirm_removal(
 
 
 def show_dialog(title: str, fill: Callable[[], None]) -> None:
-    """Show something until it is closed: its heading, and what makes the rest."""
+    """Open a read-only dialog whose content `fill` creates."""
     with ui.dialog() as dialog, ui.element("div").classes("form wide"):
         dialog.props["aria-label"] = title
         with ui.element("h2"):

@@ -1,4 +1,4 @@
-"""Fields of forms: each with a label that belongs to it, and perhaps a hint."""
+"""Labelled form fields with optional hints."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ def text_field(
     complete: str = "off",
     mono: bool = False,
 ) -> ui.input:
-    """One line of text."""
+    """A single-line text input."""
     field = ui.input(label, value=value, password=password)
     field.props(f"outlined dense stack-label autocomplete={complete}")
     return _finished(field, hint, required, mono)
 
 
 def lines_field(label: str, value: str = "", *, hint: str = "", rows: int = 4) -> ui.textarea:
-    """Several lines of text, as they are."""
+    """A monospaced text area."""
     field = ui.textarea(label, value=value).props(f"outlined dense stack-label rows={rows} spellcheck=false")
     return _finished(field, hint, False, True)
 
 
 def choice_field(label: str, choices: Mapping[str, str], value: str | None, *, hint: str = "") -> ui.select:
-    """One of some choices: what is sent → what is shown."""
+    """A drop-down list; `choices` maps values to labels."""
     field = ui.select(dict(choices), label=label, value=value)
     field.props("outlined dense stack-label options-dense")
     return _finished(field, hint, False, False)
@@ -42,19 +42,19 @@ def choice_field(label: str, choices: Mapping[str, str], value: str | None, *, h
 def number_field(
     label: str, value: float | None, *, low: int = 0, high: int | None = None, hint: str = ""
 ) -> ui.number:
-    """A whole number."""
+    """An integer input."""
     field = ui.number(label, value=value, min=low, max=high, precision=0)
     field.props("outlined dense stack-label")
     return _finished(field, hint, False, False)
 
 
 def typed_lines(text: str | None) -> list[str]:
-    """The lines of a field that have something on them."""
+    """A field's non-blank lines, stripped."""
     return [line.strip() for line in (text or "").splitlines() if line.strip()]
 
 
 def typed(text: str | None) -> str | None:
-    """What a field has; None where it is empty."""
+    """A field's text; None if it is empty."""
     return text if text else None
 
 

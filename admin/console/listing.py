@@ -1,4 +1,4 @@
-"""Lists: a table with a search and pages, from a route of the API that has both."""
+"""A searchable, sortable, paginated table."""
 
 from __future__ import annotations
 
@@ -14,40 +14,40 @@ from admin.console.view import HOME, View
 
 Row = dict[str, Any]
 PAGE_SIZE = 50
-_REMEMBERED = 16
-"""How many states of a list are known besides the one that is shown."""
+_MAX_VERSIONS = 16
+"""The number of earlier table versions whose rows can still be clicked."""
 
 
 @dataclass(frozen=True)
 class Cell:
-    """What stands in one cell."""
+    """A table cell."""
 
     text: str
     href: str | None = None
-    """A place of the console that it leads to."""
+    """A link target within the console."""
     tone: str | None = None
     """good, warn, bad or quiet: shown as a chip."""
     note: str | None = None
-    """Smaller, below."""
+    """Secondary text below the value."""
     hint: str | None = None
-    """Told on top of it, where a pointer rests."""
+    """A tooltip."""
     mono: bool = False
 
 
 @dataclass(frozen=True)
 class Column:
-    """A column: its heading, and what it says of an object."""
+    """A column's heading and cell renderer."""
 
     label: str
     cell: Callable[[Row], Cell | str]
     number: bool = False
     sort: str | None = None
-    """By what the API sorts for it; None: it does not."""
+    """The API's sort key; None if the column is not sortable."""
 
 
 @dataclass(frozen=True)
 class Action:
-    """What can be done with an object of the list."""
+    """A button on each row that it applies to."""
 
     label: str
     run: Callable[[Row], Awaitable[None] | None]
@@ -60,8 +60,8 @@ class _Table(ui.element, component=STATIC / "listing.js"):
 
 
 @dataclass(frozen=True)
-class Ask:
-    """Which part of a list is wanted, and in which order."""
+class PageRequest:
+    """The search text, range and sort order of a page."""
 
     search: str
     offset: int
@@ -70,31 +70,31 @@ class Ask:
     descending: bool
 
 
-Fetch = Callable[[Ask], Awaitable[tuple[int, list[Row]]]]
-"""What is wanted → how many there are, and these."""
+Fetch = Callable[[PageRequest], Awaitable[tuple[int, list[Row]]]]
+"""Returns the total count and one page of rows."""
 
 
 class ShownRows:
-    """Which rows a list has shown, and when: what is clicked is a row as it was seen, though others came since."""
+    """Recent versions of a table, so that a click during a refresh acts on the row that the user saw."""
 
     def __init__(self) -> None:
         self._number = 0
         self._states: dict[int, Sequence[Row]] = {}
 
     def show(self, rows: Sequence[Row]) -> int:
-        """Remember what is shown from now on; the answer is the number of this state of the list."""
+        """Record the displayed rows and return their version number."""
         self._number += 1
         self._states[self._number] = rows
-        self._states.pop(self._number - 1 - _REMEMBERED, None)
+        self._states.pop(self._number - 1 - _MAX_VERSIONS, None)
         return self._number
 
     def seen(self, number: int, index: int) -> Row | None:
-        """The row that stood there in a state of the list; None where that is too long ago."""
+        """Return a row of a version; None if that version is too old."""
         return self._states[number][index] if number in self._states else None
 
 
 class Listing:
-    """A list on a page; `await refresh()` shows it."""
+    """A table on a page; `await refresh()` fills it."""
 
     def __init__(
         self,
@@ -108,7 +108,7 @@ class Listing:
         search: str | None = "Search",
         page_size: int = PAGE_SIZE,
     ) -> None:
-        """`caption`: what a row is, in the plural; `empty`: what is said where there is nothing."""
+        """`caption` names the rows for screen readers; `empty` is shown if there are none."""
         self._view, self._fetch, self._columns, self._page_size = view, fetch, columns, page_size
         self._actions = {action.label: action for action in actions}
         self._empty = empty
@@ -122,9 +122,9 @@ class Listing:
             if search is not None:
                 self._search = ui.input(search, value=view.query.get("search", ""))
                 self._search.props("outlined dense clearable debounce=300 type=search")
-                self._search.on_value_change(self.search_anew)
+                self._search.on_value_change(self.reload)
         with ui.element("div").classes("panel"):
-            self._table = _Table().on("act", self._act).on("sort", self._sort_anew)
+            self._table = _Table().on("act", self._act).on("sort", self._toggle_sort)
         self._table.props["caption"], self._table.props["rows"] = caption, []
         self._table.props["state"] = self._shown.show([])
         self._table.props["columns"] = [
@@ -147,52 +147,54 @@ class Listing:
                 )
 
     async def refresh(self) -> None:
-        """Ask the API again, and show what it answers."""
-        sought = (self._search.value or "") if self._search else ""
+        """Fetch and display the current page."""
+        needle = (self._search.value or "") if self._search else ""
         self._asked = asked = self._asked + 1
-        with self._view.telling():
-            total, rows = await self._fetch(self._ask(sought))
+        with self._view.showing_errors():
+            total, rows = await self._fetch(self._request(needle))
             if not rows and self._offset and asked == self._asked:
                 self._offset = max(0, (total - 1) // self._page_size * self._page_size)
-                total, rows = await self._fetch(self._ask(sought))
-            if asked == self._asked:  # else something newer is on its way
-                self._show(sought, total, rows)
+                total, rows = await self._fetch(self._request(needle))
+            if asked == self._asked:  # otherwise a newer request supersedes this one
+                self._show(needle, total, rows)
 
-    def _ask(self, sought: str) -> Ask:
-        return Ask(sought, self._offset, self._page_size, self._sort, self._descending)
+    def _request(self, needle: str) -> PageRequest:
+        return PageRequest(needle, self._offset, self._page_size, self._sort, self._descending)
 
-    def _show(self, sought: str, total: int, rows: Sequence[Row]) -> None:
+    def _show(self, needle: str, total: int, rows: Sequence[Row]) -> None:
         self._total = total
-        self._table.props["empty"] = f"Nothing holds “{sought}”." if sought else self._empty
-        self._table.props["rows"] = [self._told(index, row) for index, row in enumerate(rows)]
+        self._table.props["empty"] = f"No results for “{needle}”." if needle else self._empty
+        self._table.props["rows"] = [self._render_row(index, row) for index, row in enumerate(rows)]
         self._table.props["state"] = self._shown.show(rows)
         self._table.props["sorted"] = self._sort
         self._table.props["descending"] = self._descending
         self._table.update()
         first, last = self._offset + 1, self._offset + len(rows)
         many = self._total > self._page_size
-        self._count.set_text(f"{first:,}–{last:,} of {self._total:,}" if many else f"{self._total:,} in all")
+        self._count.set_text(
+            f"{first:,}–{last:,} of {self._total:,}" if many else f"{self._total:,} in total"
+        )
         self._turns.set_visibility(many)
         self._back.set_enabled(self._offset > 0)
         self._on.set_enabled(last < self._total)
 
-    def _told(self, index: int, row: Row) -> dict[str, Any]:
+    def _render_row(self, index: int, row: Row) -> dict[str, Any]:
         cells = [column.cell(row) for column in self._columns]
-        told = [asdict(cell if isinstance(cell, Cell) else Cell(cell)) for cell in cells]
-        for one in told:
+        items = [asdict(cell if isinstance(cell, Cell) else Cell(cell)) for cell in cells]
+        for one in items:
             one["href"] = one["href"] and HOME + one["href"]
         able = [label for label, action in self._actions.items() if action.applies(row)]
-        return {"key": index, "title": told[0]["text"], "cells": told, "actions": able}
+        return {"key": index, "title": items[0]["text"], "cells": items, "actions": able}
 
-    async def search_anew(self) -> None:
-        """Ask again from the first page on: what is sought has changed."""
+    async def reload(self) -> None:
+        """Reload from the first page after the search or a filter changes."""
         self._offset = 0
         await self.refresh()
 
-    async def _sort_anew(self, event: GenericEventArguments) -> None:
+    async def _toggle_sort(self, event: GenericEventArguments) -> None:
         self._descending = not self._descending if self._sort == event.args else False
         self._sort = str(event.args)
-        await self.search_anew()
+        await self.reload()
 
     async def _turn(self, pages: int) -> None:
         self._offset = max(0, self._offset + pages * self._page_size)
@@ -204,7 +206,7 @@ class Listing:
             self._actions[event.args["action"]],
         )
         if row is None:
-            ui.notify("The list has changed since. Please choose again.", type="warning")
+            ui.notify("The list has changed. Select the row again.", type="warning")
             return
         done = action.run(row)
         if done is not None:
@@ -212,38 +214,38 @@ class Listing:
 
 
 def paged(view: View, path: str, **query: Any) -> Fetch:
-    """Ask a route that searches and turns pages; what is callable in `query` is asked each time."""
+    """Fetch from a paginated route. Callable values in `query` are evaluated for each request."""
 
-    async def fetch(ask: Ask) -> tuple[int, list[Row]]:
-        order = {"sort": ask.sort, "descending": ask.descending} if ask.sort else {}
+    async def fetch(request: PageRequest) -> tuple[int, list[Row]]:
+        order = {"sort": request.sort, "descending": request.descending} if request.sort else {}
         asked = {name: value() if callable(value) else value for name, value in query.items()}
         found = await view.calls.get(
-            path, search=ask.search or None, offset=ask.offset, limit=ask.limit, **order, **asked
+            path, search=request.search or None, offset=request.offset, limit=request.limit, **order, **asked
         )
         return found["total"], found["items"]
 
     return fetch
 
 
-def whole_of(rows: Sequence[Row]) -> Fetch:
-    """Pages of what is there already."""
+def from_rows(rows: Sequence[Row]) -> Fetch:
+    """Paginate rows that are already loaded."""
 
-    async def fetch(ask: Ask) -> tuple[int, list[Row]]:
-        return len(rows), list(rows[ask.offset : ask.offset + ask.limit])
+    async def fetch(request: PageRequest) -> tuple[int, list[Row]]:
+        return len(rows), list(rows[request.offset : request.offset + request.limit])
 
     return fetch
 
 
-def whole(view: View, path: str, *names: str) -> Fetch:
-    """Ask a route that answers with all there is; what these members hold is searched here."""
+def unpaged(view: View, path: str, *names: str) -> Fetch:
+    """Fetch from an unpaginated route, and search the fields `names` locally."""
 
-    async def fetch(ask: Ask) -> tuple[int, list[Row]]:
-        sought = ask.search.casefold()
+    async def fetch(request: PageRequest) -> tuple[int, list[Row]]:
+        needle = request.search.casefold()
         found = [
             row
             for row in await view.calls.get(path)
-            if any(sought in str(row[name] or "").casefold() for name in names)
+            if any(needle in str(row[name] or "").casefold() for name in names)
         ]
-        return len(found), found[ask.offset : ask.offset + ask.limit]
+        return len(found), found[request.offset : request.offset + request.limit]
 
     return fetch

@@ -1,4 +1,4 @@
-"""The console beside the API, in one application."""
+"""Mounts the console on the API's application."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from admin.console.view import HOME, LOGIN
 
 
 def mount_console(app: FastAPI) -> None:
-    """Serve the console at `/console/`, and lead there from `/`.
+    """Serve the console at `/console/` and redirect `/` to it.
 
-    NiceGUI has one application in a process: the last one that is mounted is the one that its pages ask.
+    NiceGUI has one application per process, so pages call the API that was mounted last.
     """
     style = static_text("console.css")
     login = static_text("login.html").replace("/* console.css */", style)
     login = login.replace("<!-- sluice.svg -->", static_text("sluice.svg"))
 
     @app.get("/", include_in_schema=False)
-    def lead_to_console() -> RedirectResponse:
+    def redirect_to_console() -> RedirectResponse:
         return RedirectResponse(f"{HOME}/")
 
     @app.get(LOGIN, include_in_schema=False)
@@ -41,6 +41,6 @@ def mount_console(app: FastAPI) -> None:
         tailwind=False,
         favicon=str(STATIC / "sluice.svg"),
         show_welcome_message=False,
-        # A page that lost its connection for so long, a laptop that slept, say, is built anew.
+        # A page that is disconnected for longer, as on a sleeping laptop, reloads.
         reconnect_timeout=30,
     )

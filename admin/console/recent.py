@@ -1,4 +1,4 @@
-"""The last minutes of the overview, as pages have asked for it: a page that is opened begins with what others saw."""
+"""Recent overview samples, collected by open pages and shared between them."""
 
 from __future__ import annotations
 
@@ -7,28 +7,28 @@ from typing import Any
 
 from admin.console.charts import Point
 
-LONGEST_MS = 15 * 60_000
+WINDOW_MS = 15 * 60_000
 _GAP_MS = 30_000
-"""After so long without anybody looking, a line has a gap."""
+"""Samples further apart than this are not joined by a line."""
 
 
 class Recent:
-    """Answers of `GET /overview`, the oldest first."""
+    """Responses of `GET /overview`, oldest first."""
 
     def __init__(self) -> None:
         self._answers: deque[dict[str, Any]] = deque()
 
     def add(self, answer: dict[str, Any]) -> None:
-        """Note an answer, unless another page noted it."""
+        """Add a sample, unless another page has added one at least as recent."""
         at_ms = answer["at_ms"]
         if self._answers and at_ms <= self._answers[-1]["at_ms"]:
             return
         self._answers.append(answer)
-        while self._answers[0]["at_ms"] < at_ms - LONGEST_MS:
+        while self._answers[0]["at_ms"] < at_ms - WINDOW_MS:
             self._answers.popleft()
 
     def points(self, *path: str) -> list[Point]:
-        """How one of its figures went."""
+        """Return the time series of the nested field at `path`."""
         points: list[Point] = []
         for answer in self._answers:
             found: Any = answer

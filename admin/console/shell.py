@@ -1,4 +1,4 @@
-"""The frame around every page: the places, who is logged in, the theme; and how a page is registered."""
+"""Page registration and the shared layout: navigation, user menu and theme."""
 
 from __future__ import annotations
 
@@ -10,30 +10,30 @@ from fastapi import Request
 from fastapi.responses import RedirectResponse
 from nicegui import ui
 
-from admin.console.calls import ProblemAnswer
+from admin.console.calls import ApiError
 from admin.console.dialogs import form_dialog
 from admin.console.fields import text_field
-from admin.console.parts import heading, notice
-from admin.console.places import PLACES
+from admin.console.navigation import MENU
 from admin.console.static_files import static_text
 from admin.console.view import HOME, View, login_address, sentence
+from admin.console.widgets import heading, notice
 
 Build = Callable[[View], Awaitable[None]]
 
 THEMES = {"light": False, "dark": True, "auto": None}
-SECONDS_TO_BUILD = 60.0
-"""Until a page is given up; it asks the API, which may have to wait for a busy database."""
+BUILD_TIMEOUT_SECONDS = 60.0
+"""Generous, because the API may wait for a busy database."""
 
 
 def console_page(path: str, title: str) -> Callable[[Build], Build]:
-    """Register a page: it is built inside the frame, for somebody who is logged in."""
+    """Register a page that requires a login and uses the shared layout."""
 
     def register(build: Build) -> Build:
-        @ui.page(path, title=f"{title} – SluiceMQ", response_timeout=SECONDS_TO_BUILD)
+        @ui.page(path, title=f"{title} – SluiceMQ", response_timeout=BUILD_TIMEOUT_SECONDS)
         async def page(request: Request) -> Any:
             try:
                 view = await View.open(request)
-            except ProblemAnswer as problem:
+            except ApiError as problem:
                 if not problem.is_logged_out:
                     _show_problem(problem)
                     return None
@@ -43,7 +43,7 @@ def console_page(path: str, title: str) -> Callable[[Build], Build]:
             with ui.element("main").classes("page").props("id=content tabindex=-1"):
                 try:
                     await build(view)
-                except ProblemAnswer as problem:
+                except ApiError as problem:
                     _show_problem(problem)
             return None
 
@@ -52,7 +52,7 @@ def console_page(path: str, title: str) -> Callable[[Build], Build]:
     return register
 
 
-def _show_problem(problem: ProblemAnswer) -> None:
+def _show_problem(problem: ApiError) -> None:
     notice(sentence(problem.detail), "bad")
 
 
@@ -60,7 +60,7 @@ def _frame(view: View, path: str, title: str) -> None:
     drawer: ui.left_drawer
     theme = view.theme if view.theme in THEMES else "auto"
     dark = ui.dark_mode(THEMES[theme or "auto"])
-    # Before all else in the document, so that it is the keyboard's first stop.
+    # First in the document, so that it is the first tab stop.
     ui.add_body_html('<a class="skip" href="#content">Skip to the content</a>')
     with ui.header().classes("bar").props("height-hint=50"):
         ui.button(icon="menu", on_click=lambda: drawer.toggle()).props('flat dense aria-label="Menu"')
@@ -72,12 +72,12 @@ def _frame(view: View, path: str, title: str) -> None:
             )
             ui.label("SluiceMQ")
         _navigation(view, path)
-        _who(view, dark, theme or "auto")
+        _user_menu(view, dark, theme or "auto")
 
 
 def _navigation(view: View, path: str) -> None:
-    with ui.element("nav").props('aria-label="Places"'):
-        for group, places in PLACES:
+    with ui.element("nav").props('aria-label="Main"'):
+        for group, places in MENU:
             if group:
                 heading(2, group)
             with ui.element("ul"):
@@ -90,11 +90,11 @@ def _navigation(view: View, path: str) -> None:
                         link.props("aria-current=page")
 
 
-def _who(view: View, dark: ui.dark_mode, theme: str) -> None:
+def _user_menu(view: View, dark: ui.dark_mode, theme: str) -> None:
     async def log_out() -> None:
-        with view.telling():
+        with view.showing_errors():
             await view.calls.send("DELETE", "/session")
-        # The browser forgets its cookie, too: it is out of the reach of scripts, and this answer ends it.
+        # The session is revoked, so this redirects to the login page.
         ui.navigate.to("/")
 
     def choose(name: str) -> None:
@@ -120,7 +120,7 @@ def _change_password(view: View) -> None:
     fields: dict[str, ui.input] = {}
 
     def fill() -> None:
-        ui.label("You will be logged out everywhere, and log in with the new one.").classes("soft")
+        ui.label("You will be logged out everywhere.").classes("soft")
         fields["old"] = text_field("Old password", password=True, complete="current-password")
         fields["new"] = text_field("New password", password=True, complete="new-password")
 

@@ -1,4 +1,4 @@
-"""What the console ships beside its code: styles, drawings, scripts."""
+"""The console's bundled styles, images and scripts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One page for one browser: its calls of the API, who is logged in, and what becomes of problems."""
+"""A page's context: API client, user and error display."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from fastapi import Request
 from nicegui import ui
 
 from admin.api.caller import COOKIE
-from admin.console.calls import Calls, ProblemAnswer, Session
+from admin.console.calls import ApiError, Calls, Session
 from identity.roles import Role
 
 HOME = "/console"
@@ -18,10 +18,10 @@ LOGIN = f"{HOME}/login"
 
 
 class View:
-    """What a page is built with."""
+    """The context of one page in one browser."""
 
     def __init__(self, calls: Calls, session: Session, query: dict[str, str], theme: str | None) -> None:
-        """`query`: what stands behind the question mark of the address; `theme`: that the browser remembers."""
+        """`query` holds the URL's parameters and `theme` the theme cookie's value."""
         self.calls = calls
         self.session = session
         self.query = query
@@ -29,10 +29,10 @@ class View:
 
     @classmethod
     async def open(cls, request: Request) -> View:
-        """The view of the browser that asks for a page.
+        """Create the context for a page request.
 
         Raises:
-            ProblemAnswer: Nobody is logged in there, or the API is not able to tell.
+            ApiError: The user is not logged in, or the session cannot be checked.
         """
         address = request.client.host if request.client else ""
         calls = Calls(request.app.state.api, request.cookies.get(COOKIE, ""), address)
@@ -40,36 +40,36 @@ class View:
         return cls(calls, session, dict(request.query_params), request.cookies.get("sluicemq_theme"))
 
     def may(self, role: Role) -> bool:
-        """Whether the user has a role, or one that includes it."""
+        """Whether the user has this role or a higher one."""
         return Role(self.session.role).includes(role)
 
     @property
     def may_change(self) -> bool:
-        """Whether the user may change what concerns clients."""
+        """Whether the user is at least an operator."""
         return self.may(Role.OPERATOR)
 
     @contextmanager
-    def telling(self) -> Iterator[None]:
-        """Tells the user of problems of the block; who is logged out meanwhile is led to log in."""
+    def showing_errors(self) -> Iterator[None]:
+        """Catch API errors in the block and show them."""
         try:
             yield
-        except ProblemAnswer as problem:
-            self.tell(problem)
+        except ApiError as problem:
+            self.show_error(problem)
 
-    def tell(self, problem: ProblemAnswer) -> None:
-        """Tell the user of a problem."""
+    def show_error(self, problem: ApiError) -> None:
+        """Show an API error, or go to the login page if the session has ended."""
         if problem.is_logged_out:
-            ui.navigate.reload()  # The page then leads to where one logs in, and back.
+            ui.navigate.reload()  # redirects to the login page and back
         else:
             ui.notify(sentence(problem.detail), type="negative", timeout=8000, close_button="Close")
 
 
 def login_address(next_place: str) -> str:
-    """Where one logs in, to go on to a place afterwards."""
+    """The login URL that continues to a console page."""
     return f"{LOGIN}?next={quote(next_place, safe='')}"
 
 
 def sentence(text: str) -> str:
-    """A text as a sentence: with a capital letter and a full stop."""
+    """Capitalize a text and end it with a full stop."""
     end = "" if text.endswith((".", "!", "?")) else "."
     return text[:1].upper() + text[1:] + end

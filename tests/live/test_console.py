@@ -42,7 +42,7 @@ class Device:
         self.visitor.log_in(USER, PASSWORD, "/mqtt-client")
         self.page = self.visitor.page
         self.page.get_by_label("Client ID").fill(client_id)
-        self.page.get_by_label("Session kept, in seconds").fill("3600")
+        self.page.get_by_label("Session expiry (seconds)").fill("3600")
 
     def connect(self) -> None:
         self.visitor.button("Connect").click()
@@ -59,7 +59,7 @@ class Device:
     def publish(self, topic: str, payload: str, *, retain: bool = False) -> None:
         self.page.get_by_label("Topic").fill(topic)
         self.page.get_by_label("Payload").fill(payload)
-        self.page.get_by_role("checkbox", name="Retain it").set_checked(retain)
+        self.page.get_by_role("checkbox", name="Retain").set_checked(retain)
         self.visitor.button("Publish").click()
         expect(self.page.locator(".messages .out").filter(has_text=payload)).to_be_visible()
 
@@ -90,7 +90,7 @@ def test_a_client(ann: Visitor, device: Device, unique: Callable[[str], str]) ->
     ann.page.get_by_role("link", name=client_id).click()
     ann.wait_ready()
     expect(ann.page.get_by_text("Connected to gw1 from 127.0.0.1")).to_contain_text(
-        "kept for 1 hour after it goes"
+        "expires 1 hour after it disconnects"
     )
     expect(ann.row(f"{topic}/a")).to_be_visible()
 
@@ -154,7 +154,7 @@ def test_a_retained_message(ann: Visitor, device: Device, unique: Callable[[str]
     ann.dialog().get_by_role("button", name="Close").click()
     ann.button(f"Delete: {topic}").click()
     ann.dialog().get_by_role("button", name="Delete").click()
-    expect(ann.page.get_by_text(f"Nothing holds “{topic}”.")).to_be_visible()
+    expect(ann.page.get_by_text(f"No results for “{topic}”.")).to_be_visible()
     device.subscribe(topic)
     device.publish(topic, "live")
     device.gets("live")

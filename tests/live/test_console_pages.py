@@ -12,7 +12,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 from playwright.sync_api import Browser, expect
 
-from admin.console.places import PLACES
+from admin.console.navigation import MENU
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
@@ -56,7 +56,7 @@ def test_every_page(browser: Browser, administration: Administration, lamps: lis
     """None shows a problem, but for what the stack has no setting for."""
     visitor = Visitor(browser, administration.url)
     visitor.log_in(USER, PASSWORD)
-    paths = [place.path for _, places in PLACES for place in places]
+    paths = [place.path for _, places in MENU for place in places]
     paths += [f"/client?id={quote(lamps[0])}", "/node?name=gw1"]
     for path in paths:
         visitor.go(path)

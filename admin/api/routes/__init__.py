@@ -1,1 +1,1 @@
-"""The API's routes, one module for each kind of object."""
+"""The API's routes, one module per resource."""

@@ -1,4 +1,4 @@
-"""Authentication providers: which are on, in what order, with which settings. Secrets go in, and never come out."""
+"""The order and settings of authentication providers. Secrets are write-only."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from fastapi import APIRouter
 from pydantic import BaseModel, ConfigDict
 
-from admin.api.caller import Administrator, Parts, Viewer
+from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.services import Services
 from contracts.state_record import Authentication
@@ -23,56 +23,56 @@ _NEED_NO_DATABASE = ("jwt", "http")
 
 
 class ProviderModel(BaseModel):
-    """A provider."""
+    """An authentication provider."""
 
     name: str
     is_enabled: bool
-    """By what is stored here; what is in force stands with the nodes."""
+    """According to the stored order; `nodes` shows what is in effect."""
     position: int | None
-    """In the order in which they are asked, from 0."""
+    """The zero-based position in the provider chain."""
     needs_database: bool
     settings: dict[str, Any]
-    """What is stored of them, without secrets; the others have their default."""
+    """The stored settings, without secrets. The rest have their defaults."""
     secrets: dict[str, bool]
     """Whether each secret is set."""
     settings_schema: dict[str, Any]
-    """JSON schema of what may be set here; secrets have `x-secret`."""
+    """The JSON schema of the settings; secrets are marked `x-secret`."""
 
 
 class NodeModel(BaseModel):
-    """What is in force at a gateway."""
+    """The providers in effect on a node."""
 
     node: str
     providers: list[str]
     source: str
-    """`environment`, `database`, or `none`: everybody is let in."""
+    """`environment`, `database`, or `none` if all clients are accepted."""
     error: str | None
-    """Why what is stored is not in force."""
+    """Why the stored configuration could not be applied."""
 
     @classmethod
-    def of(cls, node: str, told: Authentication) -> NodeModel:
-        """As a gateway tells it."""
-        return cls(node=node, providers=list(told.providers), source=told.source, error=told.error)
+    def of(cls, node: str, report: Authentication) -> NodeModel:
+        """Convert a node's report."""
+        return cls(node=node, providers=list(report.providers), source=report.source, error=report.error)
 
 
 class AuthenticationModel(BaseModel):
-    """All of it."""
+    """The stored authentication configuration and the providers in effect on each node."""
 
     providers: list[str] | None
-    """The stored order; null: none is stored, gateways do what their environment says."""
+    """The stored order; if null, gateways use their environment."""
     available: list[ProviderModel]
     nodes: list[NodeModel]
-    """Gateways that live; empty where the administration does not know Kafka."""
+    """The running gateways; empty without Kafka."""
 
 
 class GivenOrder(BaseModel):
-    """The enabled providers, in the order in which they are asked."""
+    """The enabled providers, in the order they are tried."""
 
     model_config = ConfigDict(extra="forbid")
 
     providers: list[str]
     let_everybody_in: bool = False
-    """Must be said where there is no provider: then everybody may do everything."""
+    """Required with an empty list, which disables authentication and authorization."""
 
 
 class GivenSettings(BaseModel):
@@ -81,52 +81,54 @@ class GivenSettings(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     settings: dict[str, Any]
-    """A secret that is left out stays; one that is null goes."""
+    """An omitted secret is kept; a null one is deleted."""
 
 
 @router.get("")
-def show(_: Viewer, parts: Parts) -> AuthenticationModel:
-    """Show the providers, what is stored of them, and what is in force at each gateway."""
-    return _shown(parts, parts.providers.choices())
+def show(_: Viewer, services: AppServices) -> AuthenticationModel:
+    """Show the providers, their stored settings, and those in effect on each gateway."""
+    return _shown(services, services.providers.choices())
 
 
 @router.put("/order")
-def put_order(given: GivenOrder, _: Administrator, parts: Parts) -> AuthenticationModel:
-    """Switch providers on and off, and order them; gateways follow within two seconds."""
+def put_order(given: GivenOrder, _: Administrator, services: AppServices) -> AuthenticationModel:
+    """Enable, disable and order providers. Gateways apply the change within two seconds."""
     if not given.providers and not given.let_everybody_in:
-        raise InvalidError("without a provider everybody is let in: say `let_everybody_in` if that is meant")
-    return _shown(parts, parts.providers.put_order(given.providers))
+        raise InvalidError("without a provider all clients are accepted: set `let_everybody_in` to confirm")
+    return _shown(services, services.providers.put_order(given.providers))
 
 
 @router.delete("/order", status_code=HTTPStatus.NO_CONTENT)
-def forget_order(_: Administrator, parts: Parts) -> None:
-    """Store no order: gateways do what their environment says."""
-    parts.providers.put_order(None)
+def forget_order(_: Administrator, services: AppServices) -> None:
+    """Delete the stored order, so that gateways use their environment."""
+    services.providers.put_order(None)
 
 
 @router.get("/providers/{name}")
-def show_provider(name: PathName, _: Viewer, parts: Parts) -> ProviderModel:
+def show_provider(name: PathName, _: Viewer, services: AppServices) -> ProviderModel:
     """Show a provider."""
-    return _provider(name, parts.providers.choices())
+    return _provider(name, services.providers.choices())
 
 
 @router.put("/providers/{name}")
-def put_settings(name: PathName, given: GivenSettings, _: Administrator, parts: Parts) -> ProviderModel:
-    """Replace the settings of a provider; they are tried before they are stored."""
-    return _provider(name, parts.providers.put_settings(name, given.settings))
+def put_settings(
+    name: PathName, given: GivenSettings, _: Administrator, services: AppServices
+) -> ProviderModel:
+    """Validate and replace a provider's settings."""
+    return _provider(name, services.providers.put_settings(name, given.settings))
 
 
 @router.delete("/providers/{name}", status_code=HTTPStatus.NO_CONTENT)
-def forget_settings(name: PathName, _: Administrator, parts: Parts) -> None:
-    """Forget the stored settings of a provider, its secrets too."""
-    parts.providers.remove_settings(name)
+def forget_settings(name: PathName, _: Administrator, services: AppServices) -> None:
+    """Delete a provider's stored settings, including secrets."""
+    services.providers.remove_settings(name)
 
 
-def _shown(parts: Services, choices: ProviderChoices) -> AuthenticationModel:
+def _shown(services: Services, choices: ProviderChoices) -> AuthenticationModel:
     return AuthenticationModel(
         providers=None if choices.order is None else list(choices.order),
         available=[_provider(name, choices) for name in PROVIDERS],
-        nodes=[NodeModel.of(node, told) for node, told in parts.authentication_in_force()],
+        nodes=[NodeModel.of(node, report) for node, report in services.authentication_in_force()],
     )
 
 
@@ -145,7 +147,7 @@ def _provider(name: str, choices: ProviderChoices) -> ProviderModel:
 
 
 def _schema(name: str) -> dict[str, Any]:
-    """The settings as JSON schema, without those that only a gateway's environment can have."""
+    """Return the settings' JSON schema without file paths, which only a gateway's environment may set."""
     schema: dict[str, Any] = json.loads(json.dumps(provider_settings(name).model_json_schema(), default=str))
     for file in files_of(name):
         schema["properties"].pop(file, None)

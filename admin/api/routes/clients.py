@@ -1,4 +1,4 @@
-"""Clients: who there is, what becomes of each, and what is to become of it."""
+"""List, inspect and disconnect clients, and clear their sessions."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from admin.api.caller import Clients, Operator, Viewer
 from admin.api.clients_models import ClientDetailsModel, ClientModel
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern
 from admin.clients.errors import NotFoundError
+from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.sessions import ClientQuery
-from admin.clients.waiting import ApplicationMessages, DeviceMessages
 from contracts.session_event import APPLICATION
 
 router = APIRouter(tags=["clients"])
 
-ClientId = Annotated[str, Query(min_length=1, description="The client id, whatever is in it.")]
+ClientId = Annotated[str, Query(min_length=1, description="The exact client id.")]
 Sort = Literal[
     "client_id", "user_name", "node", "state", "client_type", "protocol", "address", "connected_at_ms",
     "disconnected_at_ms",
@@ -51,7 +51,7 @@ def list_clients(
 
 @router.get("/client")
 def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetailsModel:
-    """Show a client: its session, its subscriptions, what waits for it, and what all that means."""
+    """Show a client's session, subscriptions, queued messages and will."""
     with clients.view.reading() as view:
         session = view.sessions.get(client_id)
         place, will = view.sessions.place(client_id), view.sessions.will(client_id)
@@ -69,11 +69,11 @@ def show_client(_: Viewer, clients: Clients, client_id: ClientId) -> ClientDetai
 
 @router.post("/client/disconnect", status_code=HTTPStatus.NO_CONTENT)
 def disconnect_client(_: Operator, clients: Clients, client_id: ClientId) -> None:
-    """End a client's connection; MQTT 5 clients are told 0x98. Its session stays, if it outlives its connections."""
+    """Disconnect a client, with reason code 0x98 in MQTT 5. A persistent session is kept."""
     clients.disconnect(client_id)
 
 
 @router.delete("/client", status_code=HTTPStatus.NO_CONTENT)
 def clear_client(_: Operator, clients: Clients, client_id: ClientId) -> None:
-    """End a client's connection and its session: subscriptions, and messages that wait for it, are gone."""
+    """Disconnect a client and delete its session, subscriptions and queued messages."""
     clients.clear(client_id)

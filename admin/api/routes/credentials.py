@@ -1,4 +1,4 @@
-"""Credentials of MQTT clients, and what they allow."""
+"""MQTT client credentials and their authorization rules."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Body, Response
 from pydantic import BaseModel
 
-from admin.api.caller import Operator, Parts, Viewer
+from admin.api.caller import AppServices, Operator, Viewer
 from admin.api.credentials_models import CredentialsModel, GivenBasic, GivenCredentials, RulesModel
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.path_names import PathName
@@ -35,47 +35,49 @@ class Imported(BaseModel):
 
 
 class AuthorizationQuestion(BaseModel):
-    """May a client with these credentials do this?"""
+    """An action to check against the rules of stored credentials."""
 
     credentials: str
-    """Their name."""
+    """The name of the credentials."""
     client_id: str
     username: str | None = None
-    """The user name that it proves; left out, that of the credentials."""
+    """The authenticated user name; defaults to that of the credentials."""
     action: Literal["publish", "subscribe"]
     topic: str
     """The topic; for subscribe, the filter."""
 
 
 class AuthorizationAnswer(BaseModel):
-    """Whether it may, and by which rule."""
+    """The result of an authorization test."""
 
     allowed: bool
     rule: str | None
-    """The pattern that allows it, as it is written; null where none does."""
+    """The rule that allows the action; null if it is denied."""
 
 
 @router.get("/credentials")
 def list_credentials(
-    _: Viewer, parts: Parts, search: Search = "", offset: Offset = 0, limit: Limit = 100
+    _: Viewer, services: AppServices, search: Search = "", offset: Offset = 0, limit: Limit = 100
 ) -> Page[CredentialsModel]:
     """List credentials, by name."""
-    listed = [CredentialsModel.of(one) for one in parts.credentials.list()]
-    return page([one for one in listed if one.holds(search)] if search else listed, offset, limit)
+    listed = [CredentialsModel.of(one) for one in services.credentials.list()]
+    return page([one for one in listed if one.contains(search)] if search else listed, offset, limit)
 
 
 @router.post("/credentials", status_code=HTTPStatus.CREATED)
-def add_credentials(given: GivenCredentials, _: Operator, parts: Parts) -> CredentialsModel:
+def add_credentials(given: GivenCredentials, _: Operator, services: AppServices) -> CredentialsModel:
     """Add credentials."""
     if isinstance(given, GivenBasic) and given.password is None and not given.no_password:
-        raise InvalidError("give a password, or say `no_password` to let in whoever gives these names")
-    return CredentialsModel.of(parts.credentials.add(given.credentials()))
+        raise InvalidError(
+            "the password is missing: set one, or set `no_password` to accept clients without it"
+        )
+    return CredentialsModel.of(services.credentials.add(given.credentials()))
 
 
 @router.post("/credentials/import")
 def import_credentials(
     _: Operator,
-    parts: Parts,
+    services: AppServices,
     file: Annotated[bytes, Body(media_type="text/csv")] = b"",
     allow_no_password: bool = False,
     dry_run: bool = False,
@@ -91,16 +93,18 @@ def import_credentials(
     except TextFileError as error:
         raise InvalidError(str(error)) from error
     report = credentials_file.import_credentials(
-        parts.credentials, text, allow_no_password=allow_no_password, dry_run=dry_run
+        services.credentials, text, allow_no_password=allow_no_password, dry_run=dry_run
     )
     return Imported.model_validate(report, from_attributes=True)
 
 
 @router.get("/credentials.csv", response_class=Response)  # Any path under /credentials/ is a possible name.
-def download_credentials(_: Viewer, parts: Parts) -> Response:
+def download_credentials(_: Viewer, services: AppServices) -> Response:
     """Export all credentials, without secrets, as CSV that is safe to open in a spreadsheet."""
     return Response(
-        export_credentials(parts.credentials.list()).encode("utf-8-sig"),  # Excel needs the byte order mark.
+        export_credentials(services.credentials.list()).encode(
+            "utf-8-sig"
+        ),  # Excel needs the byte order mark.
         media_type="text/csv",
         headers={
             "Content-Disposition": 'attachment; filename="credentials.csv"',
@@ -110,40 +114,40 @@ def download_credentials(_: Viewer, parts: Parts) -> Response:
 
 
 @router.get("/credentials/{name}")
-def show_credentials(name: PathName, _: Viewer, parts: Parts) -> CredentialsModel:
+def show_credentials(name: PathName, _: Viewer, services: AppServices) -> CredentialsModel:
     """Show credentials."""
-    return CredentialsModel.of(parts.credentials.get(name))
+    return CredentialsModel.of(services.credentials.get(name))
 
 
 @router.put("/credentials/{name}")
-def put_credentials(name: PathName, given: GivenCredentials, _: Operator, parts: Parts) -> CredentialsModel:
-    """Replace credentials, or add them; connected clients have the new rules within a second or two."""
+def put_credentials(
+    name: PathName, given: GivenCredentials, _: Operator, services: AppServices
+) -> CredentialsModel:
+    """Create or replace credentials. New rules apply to connected clients within about two seconds."""
     if given.name != name:
-        raise InvalidError(
-            f"the name in the body is {given.name!r}: it must be that of the address, {name!r}"
-        )
+        raise InvalidError(f"the name in the body, {given.name!r}, must match the name in the path, {name!r}")
     allow_no_password = isinstance(given, GivenBasic) and given.no_password
-    parts.credentials.put([given.credentials()], allow_no_password=allow_no_password)
-    return CredentialsModel.of(parts.credentials.get(name))
+    services.credentials.put([given.credentials()], allow_no_password=allow_no_password)
+    return CredentialsModel.of(services.credentials.get(name))
 
 
 @router.put("/credentials/{name}/rules")
-def put_rules(name: PathName, given: RulesModel, _: Operator, parts: Parts) -> CredentialsModel:
-    """Replace the rules of credentials; connected clients have them within a second or two."""
-    changed = parts.credentials.change_rules({name: lambda _: given.rules()})
+def put_rules(name: PathName, given: RulesModel, _: Operator, services: AppServices) -> CredentialsModel:
+    """Replace the rules of credentials. They apply to connected clients within about two seconds."""
+    changed = services.credentials.change_rules({name: lambda _: given.rules()})
     return CredentialsModel.of(changed[name])
 
 
 @router.delete("/credentials/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_credentials(name: PathName, _: Operator, parts: Parts) -> None:
+def remove_credentials(name: PathName, _: Operator, services: AppServices) -> None:
     """Remove credentials."""
-    parts.credentials.remove(name)
+    services.credentials.remove(name)
 
 
 @router.post("/authorization-test")
-def try_authorization(asked: AuthorizationQuestion, _: Viewer, parts: Parts) -> AuthorizationAnswer:
-    """Tell whether a client may publish or subscribe, and by which rule."""
-    model = CredentialsModel.of(stored := parts.credentials.get(asked.credentials))
+def try_authorization(asked: AuthorizationQuestion, _: Viewer, services: AppServices) -> AuthorizationAnswer:
+    """Check whether a client may publish or subscribe, and return the matching rule."""
+    model = CredentialsModel.of(stored := services.credentials.get(asked.credentials))
     proven = asked.username if asked.username is not None else model.username or model.common_name
     permissions = Permissions(stored.rules, asked.client_id, proven)
     ask = permissions.publish if asked.action == "publish" else permissions.subscribe

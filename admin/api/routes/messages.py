@@ -13,7 +13,7 @@ router = APIRouter(tags=["messages"])
 
 @router.post("/messages")
 def publish_message(given: GivenMessage, _: Operator, clients: Clients) -> PublishedModel:
-    """Publish a message; it is delivered, and retained, as what a client publishes."""
+    """Publish a message. It is delivered and retained like a client's."""
     topic, seconds = due_in(given.topic)
     due_at_ms = clients.publisher.publish(given.record())
     return PublishedModel(topic=topic, is_published=not seconds, due_at_ms=due_at_ms)

@@ -1,4 +1,4 @@
-"""The cluster in a few numbers, its gateways, its router, and what gateways have counted over time."""
+"""The cluster overview, nodes, routers, sinks and historical statistics."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from fastapi import APIRouter, Query
 from pydantic import BaseModel
 
 from admin.api.caller import Operator, Viewer
-from admin.api.needs import NeedsCluster, NeedsStatistics
+from admin.api.dependencies import NeedsCluster, NeedsStatistics
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
@@ -23,20 +23,20 @@ from identity.errors import InvalidError
 
 _HOUR_MS = 3_600_000
 _STEPS = 120
-"""Points of a chart where nobody says how many."""
-_MOST_STEPS = 2_000
-_LEAST_STEP_SECONDS = 60
+"""The default number of points in a series."""
+_MAX_STEPS = 2_000
+_MIN_STEP_SECONDS = 60
 
 router = APIRouter(tags=["cluster"])
 
 
 class Series(BaseModel):
-    """A counter of a gateway over time."""
+    """A time series of one counter on one node."""
 
     node: str
     counter: str
     points: list[tuple[int, int, int]]
-    """When a step begins (ms since 1970), the last value in it, and how far it rose in it."""
+    """For each step: its start in Unix ms, the last value and the increase."""
 
 
 class Statistics(BaseModel):
@@ -49,7 +49,7 @@ class Statistics(BaseModel):
 
 
 class Counted(BaseModel):
-    """Of what there are statistics."""
+    """The nodes and counters that have statistics."""
 
     nodes: list[str]
     counters: list[str]
@@ -57,7 +57,7 @@ class Counted(BaseModel):
 
 @router.get("/overview")
 def show_overview(_: Viewer, cluster: NeedsCluster) -> Overview:
-    """Show the cluster in a few numbers, and what is amiss."""
+    """Show the cluster's key figures and warnings."""
     return cluster.overview()
 
 
@@ -83,7 +83,7 @@ def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
     if found is None:
         raise _no_node(node)
     if found.life == LIVING:
-        raise ProblemError(HTTPStatus.CONFLICT, f"{node} lives: stop it first")
+        raise ProblemError(HTTPStatus.CONFLICT, f"{node} is running: stop it first")
     cluster.forget(gateway_key(node))
 
 
@@ -121,22 +121,22 @@ def forget_sink(name: PathName, _: Operator, cluster: NeedsCluster) -> None:
 def show_statistics(
     _: Viewer,
     store: NeedsStatistics,
-    counter: Annotated[list[str], Query(description="Which; may be given several times.", min_length=1)],
+    counter: Annotated[list[str], Query(description="Counter name; repeatable.", min_length=1)],
     from_: Annotated[
-        int | None, Query(alias="from", ge=0, description="ms since 1970; by default an hour ago.")
+        int | None, Query(alias="from", ge=0, description="Start in Unix ms; default: an hour before `to`.")
     ] = None,
-    to: Annotated[int | None, Query(ge=0, description="ms since 1970; by default now.")] = None,
-    step: Annotated[int | None, Query(ge=_LEAST_STEP_SECONDS, description="Seconds.")] = None,
-    node: Annotated[str | None, Query(description="Of one gateway; left out: of all.")] = None,
+    to: Annotated[int | None, Query(ge=0, description="End in Unix ms; default: now.")] = None,
+    step: Annotated[int | None, Query(ge=_MIN_STEP_SECONDS, description="Step in seconds.")] = None,
+    node: Annotated[str | None, Query(description="Node id; default: all nodes.")] = None,
 ) -> Statistics:
-    """Show counters over time, for charts; a gateway tells them once a minute."""
+    """Show counters over time. Gateways report them once a minute."""
     to_ms = round(1000 * time.time()) if to is None else to
     from_ms = max(0, to_ms - _HOUR_MS) if from_ is None else from_
     if from_ms >= to_ms:
-        raise InvalidError("`from` is not before `to`: they are ms since 1970")
-    seconds = max(_LEAST_STEP_SECONDS, (to_ms - from_ms) // 1000 // _STEPS) if step is None else step
-    if (to_ms - from_ms) > _MOST_STEPS * seconds * 1000:
-        raise InvalidError(f"that is more than {_MOST_STEPS} steps: make `step` longer, or the time shorter")
+        raise InvalidError("`from` is not before `to`: give both in Unix milliseconds")
+    seconds = max(_MIN_STEP_SECONDS, (to_ms - from_ms) // 1000 // _STEPS) if step is None else step
+    if (to_ms - from_ms) > _MAX_STEPS * seconds * 1000:
+        raise InvalidError(f"the range has more than {_MAX_STEPS} steps: increase `step` or shorten it")
     series = []
     for name in dict.fromkeys(counter):
         by_node: dict[str, list[tuple[int, int, int]]] = {}
@@ -148,11 +148,9 @@ def show_statistics(
 
 @router.get("/statistics/counters")
 def list_counters(_: Viewer, store: NeedsStatistics) -> Counted:
-    """List what there are statistics of."""
+    """List the nodes and counters that have statistics."""
     return Counted(nodes=store.nodes(), counters=store.counters())
 
 
 def _no_node(node: str) -> ProblemError:
-    return ProblemError(
-        HTTPStatus.NOT_FOUND, f"no gateway {node!r} has said anything: `/nodes` lists those that have"
-    )
+    return ProblemError(HTTPStatus.NOT_FOUND, f"unknown node {node!r}: `/nodes` lists the known nodes")

@@ -1,4 +1,4 @@
-"""Retained messages: look for them, read one, delete one."""
+"""List, read and delete retained messages."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from contracts.topics import parse_share, validate_filter
 
 router = APIRouter(prefix="/retained", tags=["retained messages"])
 
-Topic = Annotated[str, Query(min_length=1, description="The topic, whatever is in it.")]
+Topic = Annotated[str, Query(min_length=1, description="The exact topic name.")]
 
 
 @router.get("")
@@ -25,7 +25,7 @@ def list_retained(
     _: Viewer,
     clients: Clients,
     search: SearchOrPattern = "",
-    filter: Annotated[str | None, Query(description="Those whose topics match, such as `a/+/#`.")] = None,
+    filter: Annotated[str | None, Query(description="MQTT topic filter, such as `a/+/#`.")] = None,
     sort: Literal["topic", "size", "published_at_ms"] = "topic",
     descending: bool = False,
     offset: Offset = 0,
@@ -37,7 +37,7 @@ def list_retained(
             validate_filter(filter)
             if parse_share(filter) is not None:
                 raise RejectedError(
-                    "shared subscriptions get nothing retained: give the filter behind the group"
+                    "shared subscriptions receive no retained messages: remove the share prefix"
                 )
         except TopicError as error:
             raise RejectedError(str(error)) from None
@@ -48,15 +48,15 @@ def list_retained(
 
 @router.get("/message")
 def show_retained(_: Viewer, clients: Clients, topic: Topic) -> RetainedDetailsModel:
-    """Show what is retained of a topic, with its payload."""
+    """Show a topic's retained message with its payload."""
     with clients.view.reading() as view:
         message = view.retained.get(topic)
     if message is None:
-        raise NotFoundError(f"nothing is retained of {topic!r}")
+        raise NotFoundError(f"no retained message on {topic!r}")
     return RetainedDetailsModel.whole(message, clients.payloads.read(topic, message.place))
 
 
 @router.delete("/message", status_code=HTTPStatus.NO_CONTENT)
 def delete_retained(_: Operator, clients: Clients, topic: Topic) -> None:
-    """Delete what is retained of a topic, as an empty retained publish does."""
+    """Delete a topic's retained message by publishing an empty one."""
     clients.delete_retained(topic)

@@ -1,4 +1,4 @@
-"""Who would receive a message now."""
+"""The route test: which subscribers would receive a message."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from fastapi import APIRouter
 from pydantic import BaseModel, ConfigDict, Field
 
 from admin.api.caller import Clients, Viewer
-from admin.api.needs import NeedsCluster
+from admin.api.dependencies import NeedsCluster
 from admin.clients.subscriptions import SubscriptionQuery
 from admin.clients.view import ClusterView
-from admin.cluster.receivers import Message, RouteTest, Surroundings, route_test
+from admin.cluster.receivers import Message, RouteTest, RoutingContext, route_test
 from contracts.errors import TopicError
 from contracts.session_record import CONNECTED
 from contracts.topics import MAX_TOPIC_BYTES, validate_topic
@@ -22,19 +22,19 @@ router = APIRouter(tags=["cluster"])
 
 
 class RouteQuestion(BaseModel):
-    """What would be published."""
+    """The message to test."""
 
     model_config = ConfigDict(extra="forbid")
 
     topic: Annotated[str, Field(max_length=MAX_TOPIC_BYTES)]
     qos: Annotated[int, Field(ge=0, le=2)] = 1
     client_id: str | None = None
-    """Its publisher, whom subscriptions with No Local leave out."""
+    """The publisher, whose No Local subscriptions are excluded."""
 
 
 @router.post("/route-test")
 def try_route(asked: RouteQuestion, _: Viewer, clients: Clients, cluster: NeedsCluster) -> RouteTest:
-    """Tell who would receive a message, and by which way; nothing is published."""
+    """List the subscribers and delivery paths for a message, without publishing it."""
     try:
         validate_topic(asked.topic)
     except TopicError as error:
@@ -42,7 +42,7 @@ def try_route(asked: RouteQuestion, _: Viewer, clients: Clients, cluster: NeedsC
     table, strategies = cluster.table(), cluster.share_strategies
     with clients.view.reading() as view:
         matching = view.subscriptions.find(SubscriptionQuery(topic=asked.topic), 0, sys.maxsize)[1]
-        around = Surroundings(cluster.names, lambda client: _is_connected(view, client), table, strategies)
+        around = RoutingContext(cluster.names, lambda client: _is_connected(view, client), table, strategies)
         return route_test(Message(asked.topic, asked.qos, asked.client_id), matching, around)
 
 

@@ -1,4 +1,4 @@
-"""What APPLICATIONs share: entities, in Kafka and in the database."""
+"""Shared-subscription topics for APPLICATION clients, in Kafka and in the identity database."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from pydantic import BaseModel, Field
 
-from admin.api.caller import Operator, Parts, Viewer
-from admin.api.needs import NeedsCluster
+from admin.api.caller import AppServices, Operator, Viewer
+from admin.api.dependencies import NeedsCluster
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.problems import ProblemError
 from admin.api.services import Services
@@ -21,32 +21,32 @@ from identity.errors import NotThereError
 
 router = APIRouter(prefix="/shared-subscriptions", tags=["shared subscriptions"])
 
-_MOST_PARTITIONS = 1_000
-"""Kafka would take more, and be none the faster for it."""
+_MAX_PARTITIONS = 1_000
+"""Kafka allows more, but they would not add throughput."""
 
 
 class GivenEntity(BaseModel):
-    """An entity to be made."""
+    """A shared-subscription topic to create."""
 
     filter: str
-    """Without `$share/<group>/`: all groups share what is made."""
-    partitions: Annotated[int | None, Field(ge=1, le=_MOST_PARTITIONS)] = None
-    """How many gateways can share the work, 4 by default; must not change later."""
+    """Without `$share/<group>/`: all groups read the same Kafka topic."""
+    partitions: Annotated[int | None, Field(ge=1, le=_MAX_PARTITIONS)] = None
+    """Limits how many gateways can share the work. Defaults to 4 and cannot change later."""
 
 
 class EntityModel(BaseModel):
-    """An entity."""
+    """A shared-subscription topic."""
 
     filter: str | None
-    """Null where the Kafka topic's name is a hash that the database does not know."""
+    """Null if the Kafka topic has a hashed name that is not in the database."""
     partitions: int
     kafka_topic: str
     difference: str
-    """What keeps Kafka and the database from agreeing; empty where they do."""
+    """How Kafka and the database differ; empty if they agree."""
 
     @classmethod
     def of(cls, entity: ShareEntity) -> EntityModel:
-        """Of one that there is."""
+        """Convert a listed topic."""
         return cls(
             filter=entity.filter,
             partitions=entity.partitions,
@@ -54,56 +54,61 @@ class EntityModel(BaseModel):
             difference=entity.difference,
         )
 
-    def holds(self, text: str) -> bool:
-        """Whether its names hold a text, whatever its case."""
+    def contains(self, text: str) -> bool:
+        """Whether the filter or the Kafka topic contains `text`, ignoring case."""
         return text.casefold() in f"{self.filter}\n{self.kafka_topic}".casefold()
 
 
 @router.get("")
 def list_entities(
     _: Viewer,
-    parts: Parts,
+    services: AppServices,
     cluster: NeedsCluster,
     search: Search = "",
     offset: Offset = 0,
     limit: Limit = 100,
 ) -> Page[EntityModel]:
-    """List what there is, in Kafka or in the database."""
-    with _entities(parts, cluster) as entities:
+    """List the shared-subscription topics found in Kafka or in the database."""
+    with _entities(services, cluster) as entities:
         found = [EntityModel.of(one) for one in entities.list()]
-    return page([one for one in found if one.holds(search)], offset, limit)
+    return page([one for one in found if one.contains(search)], offset, limit)
 
 
 @router.post("", status_code=HTTPStatus.CREATED)
-def create(given: GivenEntity, _: Operator, parts: Parts, cluster: NeedsCluster) -> EntityModel:
-    """Make what applications need to share subscriptions to a filter."""
-    with _entities(parts, cluster) as entities:
+def create(given: GivenEntity, _: Operator, services: AppServices, cluster: NeedsCluster) -> EntityModel:
+    """Create the Kafka topic that APPLICATION clients need to share a filter."""
+    with _entities(services, cluster) as entities:
         made = entities.create(given.filter, given.partitions)
     if given.partitions is not None and made.partitions != given.partitions:
         raise ProblemError(
-            HTTPStatus.CONFLICT, f"it is there already, with {made.partitions} partitions, and keeps them"
+            HTTPStatus.CONFLICT,
+            f"the topic already exists with {made.partitions} partitions, and the count cannot change",
         )
     return EntityModel(filter=given.filter, partitions=made.partitions, kafka_topic=made.name, difference="")
 
 
 @router.delete("", status_code=HTTPStatus.NO_CONTENT)
 def remove(
-    _: Operator, parts: Parts, cluster: NeedsCluster, filter: Annotated[str, Query(description="Whose.")]
+    _: Operator,
+    services: AppServices,
+    cluster: NeedsCluster,
+    filter: Annotated[str, Query(description="The filter, without a share prefix.")],
 ) -> None:
-    """Remove it, and all messages that no group has taken yet; who has subscribed gets no more."""
-    with _entities(parts, cluster) as entities:
+    """Delete a shared-subscription topic and its unconsumed messages. Its subscribers receive no more."""
+    with _entities(services, cluster) as entities:
         if entities.remove(filter) is None:
-            raise NotThereError(f"there is nothing for {filter!r}")
+            raise NotThereError(f"no shared-subscription topic for {filter!r}")
 
 
-@router.post("/mend")
-def mend(_: Operator, parts: Parts, cluster: NeedsCluster) -> Mended:
-    """Bring Kafka and the database into agreement; nothing is removed."""
-    with _entities(parts, cluster) as entities:
+@router.post("/mend", name="mend", description="An alias of `POST /shared-subscriptions/reconcile`.")
+@router.post("/reconcile")
+def reconcile(_: Operator, services: AppServices, cluster: NeedsCluster) -> Mended:
+    """Create missing Kafka topics and store missing database entries. Nothing is deleted."""
+    with _entities(services, cluster) as entities:
         return entities.mend()
 
 
 @contextmanager
-def _entities(parts: Services, cluster: ObservedCluster) -> Iterator[ShareEntities]:
+def _entities(services: Services, cluster: ObservedCluster) -> Iterator[ShareEntities]:
     with cluster.kafka.topics() as administration:
-        yield ShareEntities(administration, cluster.names, parts.shared)
+        yield ShareEntities(administration, cluster.names, services.shared)

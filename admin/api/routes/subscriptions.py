@@ -1,4 +1,4 @@
-"""Subscriptions of all clients, and changes to those of one."""
+"""List subscriptions, and change them on a client's behalf."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def list_subscriptions(
     search: SearchOrPattern = "",
     client_id: str | None = None,
     filter: Annotated[str | None, Query(description="Exactly this filter, as subscribed.")] = None,
-    topic: Annotated[str | None, Query(description="Those that match this topic.")] = None,
+    topic: Annotated[str | None, Query(description="Only filters that match this topic.")] = None,
     share_group: str | None = None,
     node: str | None = None,
     sort: Literal["filter", "client_id", "qos", "node"] = "filter",
@@ -65,14 +65,14 @@ def list_subscriptions_of_client(
 def put_subscription(
     given: GivenSubscription, _: Operator, clients: Clients, client_id: ClientId
 ) -> SubscriptionModel:
-    """Subscribe a client, connected or not, as if it had asked, or change the options of its subscription.
+    """Add or update a subscription for a connected or offline client.
 
-    Its own rules do not count.
+    The client's authorization rules are not applied.
     """
     return SubscriptionModel.of(clients.subscribe(client_id, given.subscription()))
 
 
 @router.delete("/client/subscriptions", status_code=HTTPStatus.NO_CONTENT)
 def remove_subscription(_: Operator, clients: Clients, client_id: ClientId, filter: Filter) -> None:
-    """End a client's subscription, as if it had asked."""
+    """Unsubscribe a client from a filter."""
     clients.unsubscribe(client_id, filter)

@@ -1,4 +1,4 @@
-"""Users of the administration, and their programs' tokens."""
+"""Admin users and their API tokens."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from typing import Annotated
 from fastapi import APIRouter
 from pydantic import BaseModel, Field, SecretStr
 
-from admin.api.caller import Administrator, Parts, Viewer
+from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from identity.logins import Login
 from identity.roles import Role
 from identity.users import User
 
-LONGEST_DAYS = 3_650
+MAX_TOKEN_DAYS = 3_650
 
 router = APIRouter(tags=["users"])
 
@@ -26,11 +26,11 @@ class UserModel(BaseModel):
     name: str
     role: Role
     created_at_ms: int
-    """Since 1970."""
+    """Unix time."""
 
     @classmethod
     def of(cls, user: User) -> UserModel:
-        """Of a user of the database."""
+        """Convert a stored user."""
         return cls(name=user.name, role=user.role, created_at_ms=user.created_at_ms)
 
 
@@ -43,21 +43,21 @@ class NewUser(BaseModel):
 
 
 class UserChange(BaseModel):
-    """What is to be changed; what is left out stays."""
+    """Changes to a user. Omitted fields are unchanged."""
 
     role: Role | None = None
     password: SecretStr | None = None
 
 
 class PasswordChange(BaseModel):
-    """One's own password."""
+    """The caller's old and new password."""
 
     old: SecretStr
     new: SecretStr
 
 
 class TokenModel(BaseModel):
-    """A program's token, without the token itself."""
+    """An API token's metadata, without the secret."""
 
     user: str
     name: str
@@ -66,7 +66,7 @@ class TokenModel(BaseModel):
 
     @classmethod
     def of(cls, login: Login) -> TokenModel:
-        """Of one of the database."""
+        """Convert a stored token."""
         return cls(
             user=login.user,
             name=login.name or "",
@@ -76,80 +76,80 @@ class TokenModel(BaseModel):
 
 
 class NewToken(BaseModel):
-    """A token to be made."""
+    """An API token to create."""
 
     name: str
-    days: Annotated[int, Field(ge=1, le=LONGEST_DAYS)] = 90
+    days: Annotated[int, Field(ge=1, le=MAX_TOKEN_DAYS)] = 90
 
 
 class MadeToken(BaseModel):
-    """A token, which is shown this once."""
+    """A new API token. It cannot be retrieved again."""
 
     name: str
     token: str
 
 
 @router.get("/users")
-def list_users(_: Administrator, parts: Parts) -> list[UserModel]:
+def list_users(_: Administrator, services: AppServices) -> list[UserModel]:
     """List all users."""
-    return [UserModel.of(user) for user in parts.users.list()]
+    return [UserModel.of(user) for user in services.users.list()]
 
 
 @router.post("/users", status_code=HTTPStatus.CREATED)
-def add_user(given: NewUser, _: Administrator, parts: Parts) -> UserModel:
+def add_user(given: NewUser, _: Administrator, services: AppServices) -> UserModel:
     """Add a user."""
-    return UserModel.of(parts.users.add(given.name, given.password.get_secret_value(), given.role))
+    return UserModel.of(services.users.add(given.name, given.password.get_secret_value(), given.role))
 
 
 @router.patch("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
-def change_user(name: PathName, given: UserChange, _: Administrator, parts: Parts) -> None:
-    """Give a user another role or password; with another password it is logged out."""
+def change_user(name: PathName, given: UserChange, _: Administrator, services: AppServices) -> None:
+    """Change a user's role or password. A new password logs the user out."""
     if given.role is not None:
-        parts.users.set_role(name, given.role)
+        services.users.set_role(name, given.role)
     if given.password is not None:
-        parts.users.set_password(name, given.password.get_secret_value())
+        services.users.set_password(name, given.password.get_secret_value())
 
 
 @router.delete("/users/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_user(name: PathName, _: Administrator, parts: Parts) -> None:
+def remove_user(name: PathName, _: Administrator, services: AppServices) -> None:
     """Remove a user, its sessions and its tokens."""
-    parts.users.remove(name)
+    services.users.remove(name)
 
 
 @router.put("/password", status_code=HTTPStatus.NO_CONTENT)
-def change_own_password(given: PasswordChange, caller: Viewer, parts: Parts) -> None:
-    """Change one's own password; one is logged out everywhere."""
+def change_own_password(given: PasswordChange, caller: Viewer, services: AppServices) -> None:
+    """Change your own password and log out everywhere."""
     if caller.login.name is not None:
         raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot change its user's password: log in")
-    wait = parts.attempts.seconds_to_wait(caller.user, "")
+    wait = services.attempts.seconds_to_wait(caller.user, "")
     if wait:
-        raise ProblemError(
-            HTTPStatus.TOO_MANY_REQUESTS, f"there were too many wrong passwords: try again in {wait} s"
-        )
-    if parts.users.authenticate(caller.user, given.old.get_secret_value()) is None:
-        parts.attempts.note_failure(caller.user, "")
+        raise ProblemError(HTTPStatus.TOO_MANY_REQUESTS, f"too many failed logins: try again in {wait} s")
+    if services.users.authenticate(caller.user, given.old.get_secret_value()) is None:
+        services.attempts.note_failure(caller.user, "")
         raise ProblemError(HTTPStatus.FORBIDDEN, "the old password is wrong")
-    parts.users.set_password(caller.user, given.new.get_secret_value())
+    services.users.set_password(caller.user, given.new.get_secret_value())
 
 
 @router.get("/tokens")
-def list_tokens(caller: Viewer, parts: Parts) -> list[TokenModel]:
-    """List one's own programs' tokens; an administrator sees all."""
+def list_tokens(caller: Viewer, services: AppServices) -> list[TokenModel]:
+    """List your API tokens. Administrators see those of all users."""
     whose = None if caller.login.role is Role.ADMINISTRATOR else caller.user
-    return [TokenModel.of(login) for login in parts.logins.list_tokens(whose)]
+    return [TokenModel.of(login) for login in services.logins.list_tokens(whose)]
 
 
 @router.post("/tokens", status_code=HTTPStatus.CREATED)
-def make_token(given: NewToken, caller: Viewer, parts: Parts) -> MadeToken:
-    """Make a token for a program, with one's own role; it is shown this once."""
+def make_token(given: NewToken, caller: Viewer, services: AppServices) -> MadeToken:
+    """Create an API token with your role. It is shown only once."""
     if caller.login.name is not None:
-        raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot make others: log in")
-    return MadeToken(name=given.name, token=parts.logins.open(caller.user, given.days * 86_400, given.name))
+        raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot create tokens: log in with a password")
+    return MadeToken(
+        name=given.name, token=services.logins.open(caller.user, given.days * 86_400, given.name)
+    )
 
 
 @router.delete("/tokens/{user}/{name}", status_code=HTTPStatus.NO_CONTENT)
-def remove_token(user: PathName, name: PathName, caller: Viewer, parts: Parts) -> None:
-    """Make a program's token invalid: one's own, or as an administrator anybody's."""
+def remove_token(user: PathName, name: PathName, caller: Viewer, services: AppServices) -> None:
+    """Revoke an API token. Only administrators can revoke another user's."""
     if user != caller.user and caller.login.role is not Role.ADMINISTRATOR:
-        raise ProblemError(HTTPStatus.FORBIDDEN, "these are another user's tokens: ask an administrator")
-    parts.logins.remove_token(user, name)
+        raise ProblemError(HTTPStatus.FORBIDDEN, "cannot revoke another user's token: ask an administrator")
+    services.logins.remove_token(user, name)

@@ -1,46 +1,46 @@
-"""How the API's view of the cluster stands."""
+"""The status of the API's in-memory view of the cluster."""
 
 from __future__ import annotations
 
 from fastapi import APIRouter
 from pydantic import BaseModel
 
-from admin.api.caller import Parts, Viewer
+from admin.api.caller import AppServices, Viewer
 
-router = APIRouter(tags=["view of the cluster"])
+router = APIRouter(tags=["cluster view"])
 
 
 class ViewModel(BaseModel):
-    """What has been read of the cluster, and what has not."""
+    """The loading progress and size of the cluster view."""
 
     state: str
-    """`up`, `loading`, `unreachable` (Kafka does not answer), or `not configured`."""
+    """`up`, `loading`, `unreachable` (cannot read from Kafka) or `not configured`."""
     detail: str = ""
-    """For people; empty where all is well."""
+    """A human-readable explanation; empty when up."""
     records_read: int = 0
     records_behind: int = 0
-    """Places of Kafka's topics that are not read yet."""
+    """The total lag in offsets."""
     sessions: int = 0
     connected: int = 0
     subscriptions: int = 0
     retained: int = 0
     loaded_in_ms: int | None = None
-    """How long it took to read what there was at the start."""
+    """The duration of the initial load."""
 
 
 @router.get("/view")
-def show_view(_: Viewer, parts: Parts) -> ViewModel:
-    """Tell how far this process knows the cluster."""
-    if parts.clients is None:
+def show_view(_: Viewer, services: AppServices) -> ViewModel:
+    """Show the status of this server's view of sessions, subscriptions and retained messages."""
+    if services.clients is None:
         return ViewModel(
             state="not configured", detail="start `sluicemq admin` with --kafka, or set TB_KAFKA_SERVERS"
         )
-    view = parts.clients.view
-    standing = view.follows.standing()
+    view = services.clients.view
+    status = view.follower.status()
     with view.lock:
         return ViewModel(
-            state=standing.state, detail=standing.detail, records_read=standing.records_read,
-            records_behind=standing.records_behind, sessions=len(view.sessions),
+            state=status.state, detail=status.detail, records_read=status.records_read,
+            records_behind=status.records_behind, sessions=len(view.sessions),
             connected=view.sessions.connected, subscriptions=len(view.subscriptions),
-            retained=len(view.retained), loaded_in_ms=standing.loaded_in_ms,
+            retained=len(view.retained), loaded_in_ms=status.loaded_in_ms,
         )  # fmt: skip

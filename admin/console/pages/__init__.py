@@ -1,4 +1,4 @@
-"""The console's pages, one module for each kind of object; `load` registers them all."""
+"""The console's pages, one module per resource."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from importlib import import_module
 
 NAMES = (
     "overview", "history", "clients", "client", "subscriptions", "shared", "retained", "mqtt_client", "publish",
-    "route_test", "credentials", "providers", "authorization", "kept_out", "nodes", "router", "kafka", "users",
+    "route_test", "credentials", "providers", "authorization", "blocked", "nodes", "router", "kafka", "users",
     "tokens",
 )  # fmt: skip
 
 
 def load() -> None:
-    """Have all pages be there."""
+    """Register all pages."""
     for name in NAMES:
         import_module(f"{__name__}.{name}")

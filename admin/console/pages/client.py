@@ -1,4 +1,4 @@
-"""One client: what state it is in, in words; its subscriptions; what can be done."""
+"""A client's page: state, subscriptions and actions."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.listing import Cell
+from admin.console.pages.blocked import block_dialog
 from admin.console.pages.client_actions import clear_session, disconnect
 from admin.console.pages.client_subscriptions import ClientSubscriptions
 from admin.console.pages.clients import STATES
-from admin.console.pages.kept_out import block_dialog
-from admin.console.parts import facts, heading, page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import facts, heading, page_head
 from admin.words import counted, duration, moment
 
-SECONDS_BETWEEN = 5.0
+REFRESH_SECONDS = 5.0
 
 
 @console_page("/client", "Client")
@@ -24,28 +24,28 @@ async def client(view: View) -> None:
     """The page of the client that `?id=` names."""
     client_id = view.query.get("id", "")
     buttons = page_head(client_id)
-    told = ui.element("div").style("display: grid; gap: 14px")
+    content = ui.element("div").style("display: grid; gap: 14px")
     offered: list[bool] = []
 
     async def refresh() -> None:
-        with view.telling():
+        with view.showing_errors():
             found = await view.calls.get("/client", client_id=client_id)
-            told.clear()
-            with told:
-                _tell(found)
+            content.clear()
+            with content:
+                _show(found)
             if view.may_change and offered != [found["is_connected"]]:
                 offered[:] = [found["is_connected"]]
                 buttons.clear()
                 with buttons:
-                    _offer(view, found, refresh)
+                    _show_actions(view, found, refresh)
 
     await refresh()
     subscriptions = ClientSubscriptions(view, client_id)
     await subscriptions.refresh()
-    ui.timer(SECONDS_BETWEEN, refresh, immediate=False)
+    ui.timer(REFRESH_SECONDS, refresh, immediate=False)
 
 
-def _offer(view: View, found: dict[str, Any], refresh: Any) -> None:
+def _show_actions(view: View, found: dict[str, Any], refresh: Any) -> None:
     client_id = found["client_id"]
 
     async def gone() -> None:
@@ -62,7 +62,7 @@ def _offer(view: View, found: dict[str, Any], refresh: Any) -> None:
     ui.button("Clear session", on_click=lambda: clear_session(view, client_id, gone)).props("outline no-caps")
 
 
-def _tell(found: dict[str, Any]) -> None:
+def _show(found: dict[str, Any]) -> None:
     with ui.element("section").classes("card"):
         state, tone = STATES[found["state"]]
         with ui.element("div"):
@@ -93,35 +93,31 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
 def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     expiry = found["expiry_seconds"]
     kept = (
-        "for ever"
-        if expiry is None
-        else f"for {duration(expiry)}"
-        if expiry
-        else "as long as it is connected"
+        "never" if expiry is None else f"{duration(expiry)} after disconnect" if expiry else "on disconnect"
     )
-    told: list[tuple[str, Cell | str]] = [
+    content: list[tuple[str, Cell | str]] = [
         ("Type", found["client_type"].capitalize()),
-        ("Kept", kept),
-        ("Ends", moment(found["expires_at_ms"])),
+        ("Session expiry", kept),
+        ("Expires", moment(found["expires_at_ms"])),
         ("Clean start", "yes" if found["clean_start"] else "no"),
     ]
     messages = found["messages"]
     if messages and messages["kind"] == "device":
         stored = messages["stored"]
-        told.append(
-            ("Messages kept", Cell("not known" if stored is None else f"{stored:,}", note=messages["detail"]))
+        content.append(
+            ("Queued messages", Cell("unknown" if stored is None else f"{stored:,}", note=messages["detail"]))
         )
         if messages["released"]:
-            told.append(("To be completed", counted(messages["released"], "QoS 2 message")))
+            content.append(("Awaiting PUBCOMP", counted(messages["released"], "QoS 2 message")))
     elif messages:
         lag = messages["lag"]
-        told.append(
-            ("Messages kept", Cell("not known" if lag is None else f"{lag:,}", note=messages["detail"]))
+        content.append(
+            ("Queued messages", Cell("unknown" if lag is None else f"{lag:,}", note=messages["detail"]))
         )
-        told.append(("Kafka topic", Cell(messages["kafka_topic"], mono=True)))
+        content.append(("Kafka topic", Cell(messages["kafka_topic"], mono=True)))
     will = found["will"]
     if will:
-        after = f", {duration(will['delay_seconds'])} after it is gone" if will["delay_seconds"] else ""
+        after = f", delayed by {duration(will['delay_seconds'])}" if will["delay_seconds"] else ""
         size = counted(will["payload_size"], "byte")
-        told.append(("Will", Cell(will["topic"], mono=True, note=f"QoS {will['qos']}, {size}{after}")))
-    return told
+        content.append(("Will", Cell(will["topic"], mono=True, note=f"QoS {will['qos']}, {size}{after}")))
+    return content

@@ -1,4 +1,4 @@
-"""What is done to a client, from the list and from its page: always asked first."""
+"""Confirmed actions on a client, shared by the client list and the client's page."""
 
 from __future__ import annotations
 
@@ -20,9 +20,7 @@ def disconnect(view: View, client_id: str, done: Done) -> None:
         ui.notify(f"{client_id} is disconnected.", type="positive")
         await done()
 
-    consequence = (
-        "Its session stays if it outlives its connection. It may connect again: block it to keep it out."
-    )
+    consequence = "A persistent session is kept. The client can reconnect unless you block it."
     confirm(f"Disconnect {client_id}?", consequence, "Disconnect", act)
 
 
@@ -36,7 +34,7 @@ def clear_session(view: View, client_id: str, done: Done) -> None:
 
     confirm(
         f"Clear the session of {client_id}?",
-        "It is disconnected, and its subscriptions and all messages that wait for it are lost.",
+        "The client is disconnected, and its subscriptions and queued messages are deleted.",
         "Clear",
         act,
     )

@@ -1,4 +1,4 @@
-"""The subscriptions on a client's page: added, changed and removed for it."""
+"""The subscription editor on a client's page."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from nicegui import ui
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import choice_field, number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
-from admin.console.parts import heading
 from admin.console.view import View
+from admin.console.widgets import heading
 
 QOS = {"0": "0: at most once", "1": "1: at least once", "2": "2: exactly once"}
 _RETAINED = {
-    "0": "at each subscribe",
-    "1": "where the subscription is new",
-    "2": "never",
+    "0": "send on subscribe",
+    "1": "send if the subscription is new",
+    "2": "do not send",
 }
 
 
 class ClientSubscriptions:
-    """A list with what changes it."""
+    """A client's subscriptions, with actions to add, change and remove them."""
 
     def __init__(self, view: View, client_id: str) -> None:
-        """Put it on the page."""
+        """Add the table to the current page."""
         self._view, self._client_id = view, client_id
         with ui.element("div").classes("head").style("align-items: center; margin-top: 6px"):
             with ui.element("div"):
@@ -48,7 +48,7 @@ class ClientSubscriptions:
                 Column("Identifier", lambda row: str(row["subscription_id"] or "")),
             ),
             acting,
-            empty="It subscribes to nothing.",
+            empty="No subscriptions.",
             search=None,
         )
         self.refresh = self._listing.refresh
@@ -63,14 +63,12 @@ class ClientSubscriptions:
             with ui.element("div").classes("split"):
                 form["qos"] = choice_field("QoS", QOS, str(had["qos"]))
                 form["subscription_id"] = number_field(
-                    "Identifier", had["subscription_id"], low=1, hint="May be empty"
+                    "Identifier", had["subscription_id"], low=1, hint="Optional"
                 )
-            form["retain_handling"] = choice_field(
-                "Retained messages are sent", _RETAINED, str(had["retain_handling"])
-            )
-            form["no_local"] = ui.checkbox("Not what it publishes itself", value=had.get("no_local", False))
+            form["retain_handling"] = choice_field("Retain handling", _RETAINED, str(had["retain_handling"]))
+            form["no_local"] = ui.checkbox("No local", value=had.get("no_local", False))
             form["retain_as_published"] = ui.checkbox(
-                "Keep the retain flag of what is published", value=had.get("retain_as_published", False)
+                "Retain as published", value=had.get("retain_as_published", False)
             )
 
         async def submit() -> None:
@@ -93,7 +91,7 @@ class ClientSubscriptions:
         confirm_removal(
             self._view,
             f"Remove {row['filter']}?",
-            f"{self._client_id} gets no more messages by it, and is not told.",
+            f"{self._client_id} stops receiving messages for this filter and is not notified.",
             "/client/subscriptions",
             self.refresh,
             client_id=self._client_id,
@@ -102,12 +100,12 @@ class ClientSubscriptions:
 
 
 def options(row: Row) -> str:
-    """A subscription's options in words."""
-    told = []
+    """Format a subscription's options."""
+    items = []
     if row["no_local"]:
-        told.append("not its own")
+        items.append("no local")
     if row["retain_as_published"]:
-        told.append("retain as published")
+        items.append("retain as published")
     if row["retain_handling"]:
-        told.append(f"retained {_RETAINED[str(row['retain_handling'])]}")
-    return ", ".join(told)
+        items.append(f"retained: {_RETAINED[str(row['retain_handling'])]}")
+    return ", ".join(items)

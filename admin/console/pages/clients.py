@@ -1,4 +1,4 @@
-"""Clients: all sessions of the cluster, found and sorted."""
+"""The list of client sessions."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from nicegui import ui
 from admin.console.fields import choice_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.client_actions import clear_session, disconnect
-from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 from admin.words import ago, moment
 from contracts.wall_clock import epoch_ms
 
 STATES = {
     "connected": ("Connected", "good"),
-    "lingering": ("Will waits", "warn"),
+    "lingering": ("Will pending", "warn"),
     "offline": ("Offline", "quiet"),
 }
 
 
 def client_cell(client_id: str, note: str | None = None) -> Cell:
-    """A client's id, which leads to its page."""
+    """A client id linked to the client's page."""
     return Cell(client_id, href=f"/client?id={quote(client_id, safe='')}", note=note)
 
 
 @console_page("/clients", "Clients")
 async def clients(view: View) -> None:
-    """The list."""
-    page_head("Clients", "Every session, whether its client is connected or has left something to wait for.")
+    """List all sessions."""
+    page_head("Clients", "The sessions of connected and offline clients.")
     listing: Listing
 
     def drop(row: Row) -> None:
@@ -82,7 +82,7 @@ async def clients(view: View) -> None:
         connected = choice_field("State", {"": "All", "true": "Connected", "false": "Not connected"}, "")
         kind = choice_field("Type", {"": "All", "DEVICE": "Device", "APPLICATION": "Application"}, "")
         for field in (connected, kind):
-            field.classes("short").on_value_change(listing.search_anew)
+            field.classes("short").on_value_change(listing.reload)
         ui.button("Refresh", on_click=listing.refresh).props("outline no-caps")
     await listing.refresh()
 

@@ -1,4 +1,4 @@
-"""Credentials of MQTT clients: list, make, change, import."""
+"""The list of MQTT client credentials."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.credentials_form import CredentialsForm
 from admin.console.pages.credentials_import import ImportForm, Report, show_findings
-from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 
 _KINDS = {"basic": "Basic", "x509": "X.509", "scram": "SCRAM"}
 
@@ -22,10 +22,10 @@ async def credentials(view: View) -> None:
     """All credentials."""
     buttons = page_head(
         "Credentials",
-        "Who clients are, and what they may publish and subscribe to. Changed rules count within two seconds.",
+        "Client credentials and their authorization rules. Rule changes apply within two seconds.",
     )
 
-    findings = ui.element("div").classes("said")
+    findings = ui.element("div").classes("notices")
     listing: Listing
 
     async def imported(report: Report) -> None:
@@ -67,7 +67,7 @@ async def credentials(view: View) -> None:
         (
             Column("Name", lambda row: Cell(row["name"], note="; ".join(row["warnings"]) or None)),
             Column("Kind", lambda row: _KINDS[row["kind"]]),
-            Column("Recognised by", _recognised),
+            Column("Identified by", _recognised),
             Column("Type", lambda row: row["client_type"].capitalize()),
             Column("May publish to", lambda row: _patterns(row["rules"]["publish"])),
             Column("May subscribe to", lambda row: _patterns(row["rules"]["subscribe"])),

@@ -1,4 +1,4 @@
-"""The form of credentials, of each kind."""
+"""The form for basic, X.509 and SCRAM credentials."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ _KINDS = {
 }
 _ALLOWED = {
     "everything": "Everything",
-    "filters": "What an MQTT filter matches",
-    "patterns": "What a pattern matches",
+    "filters": "Topics matching MQTT filters",
+    "patterns": "Topics matching RE2 patterns",
     "nothing": "Nothing",
 }
 _HINTS = {
@@ -31,15 +31,15 @@ _HINTS = {
 
 
 class CredentialsForm:
-    """Makes or changes credentials."""
+    """Creates or updates credentials."""
 
     def __init__(self, view: View, row: Row | None, done: Callable[[], Awaitable[None]]) -> None:
-        """`row`: what is changed, None for new ones; `done`: called when the API has taken it."""
+        """`row` is None for new credentials; `done` is called after they are saved."""
         self._view, self._row, self._done = view, row, done
         self._name: ui.input | None = None
 
     def fill(self) -> None:
-        """Make the fields."""
+        """Create the fields."""
         row = self._row or {"kind": "basic", "rules": {"publish": None, "subscribe": None}}
         self._name = text_field("Name", row.get("name", ""), required=True)
         self._kind = choice_field("Kind", _KINDS, row["kind"])
@@ -66,24 +66,26 @@ class CredentialsForm:
             self._username = text_field("User name", row.get("username") or "")
         names.bind_visibility_from(kind, "value", backward=lambda value: value != "x509")
         kept = (
-            " – left empty, it stays"
+            " (leave empty to keep)"
             if self._row and row.get("has_password") and row["kind"] == "basic"
             else ""
         )
         self._password = text_field(f"Password{kept}", password=True, complete="new-password")
         self._password.bind_visibility_from(kind, "value", backward=lambda value: value != "x509")
         no_password = bool(self._row) and not row.get("has_password")
-        self._open = ui.checkbox("No password: let in whoever gives these names", value=no_password)
+        self._open = ui.checkbox(
+            "No password: accept any client with this client ID and user name", value=no_password
+        )
         self._open.bind_visibility_from(kind, "value", value="basic")
 
     def _certificate(self, row: Row) -> None:
         with ui.element("div") as names:
             self._common_name = text_field("Common name", row.get("common_name") or "")
-            self._is_pattern = ui.checkbox("It is a pattern", value=bool(row.get("is_pattern")))
+            self._is_pattern = ui.checkbox("Regular expression", value=bool(row.get("is_pattern")))
         names.bind_visibility_from(self._kind, "value", value="x509")
 
     async def submit(self) -> None:
-        """Send it to the API."""
+        """Save the credentials."""
         given = self._given()
         if self._row:
             await self._view.calls.send("PUT", f"/credentials/{encode_name(given['name'])}", given)

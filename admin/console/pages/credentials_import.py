@@ -9,10 +9,10 @@ from typing import Any
 from nicegui import ui
 from nicegui.events import UploadEventArguments
 
-from admin.console.calls import ProblemAnswer
+from admin.console.calls import ApiError
 from admin.console.fields import lines_field
-from admin.console.parts import notice
 from admin.console.view import View, sentence
+from admin.console.widgets import notice
 from contracts.text_files import MIB, TextFileError, decode_text
 from identity.csv_rows import MAX_IMPORT_BYTES
 
@@ -49,10 +49,10 @@ class ImportForm:
         )
         upload.props('accept=".csv,.tsv,.txt,text/csv" flat bordered').style("width: 100%")
         upload.on("uploaded", upload.reset, args=[])  # so that a corrected file can be chosen
-        self._text = lines_field("Or its text", rows=7)
+        self._text = lines_field("Or paste CSV", rows=7)
         self._allow_no_password = ui.checkbox("Accept new credentials without a password")
         ui.button("Dry run", on_click=self._dry_run).props("outline no-caps").style("align-self: start")
-        self._result = ui.element("div").classes("said").props("aria-live=polite")
+        self._result = ui.element("div").classes("notices").props("aria-live=polite")
 
     async def submit(self) -> None:
         """Import, unless that would widen rights that the user has not seen yet."""
@@ -60,9 +60,7 @@ class ImportForm:
         report = await self._send(text, dry_run=True)
         if report["widened"] and report["widened"] != self._reviewed:
             self._review(report)
-            raise ProblemAnswer(
-                HTTPStatus.CONFLICT, "this import widens rights: review them, then import again"
-            )
+            raise ApiError(HTTPStatus.CONFLICT, "this import widens rights: review them, then import again")
         await self._done(await self._send(text, dry_run=False))
 
     async def _load(self, event: UploadEventArguments) -> None:
@@ -81,7 +79,7 @@ class ImportForm:
     async def _dry_run(self) -> None:
         try:
             self._review(await self._send(self._source(), dry_run=True))
-        except ProblemAnswer as problem:
+        except ApiError as problem:
             self._show_error(problem.detail)
 
     def _source(self) -> str:

@@ -1,4 +1,4 @@
-"""History: what gateways counted, over hours, days and weeks, from the statistics in SQL."""
+"""Charts of gateway counters from the statistics store."""
 
 from __future__ import annotations
 
@@ -9,33 +9,33 @@ from nicegui import ui
 
 from admin.console.charts import Point, Series, lines
 from admin.console.fields import choice_field
-from admin.console.parts import heading, page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import heading, page_head
 from contracts.wall_clock import epoch_ms
 
 _SPANS = {
-    "3600": "The last hour",
-    "21600": "The last 6 hours",
-    "86400": "The last day",
-    "604800": "The last week",
+    "3600": "Last hour",
+    "21600": "Last 6 hours",
+    "86400": "Last day",
+    "604800": "Last week",
 }
 _CHARTS: tuple[tuple[str, dict[str, str]], ...] = (
     ("Messages", {"publishes": "In", "deliveries": "Out"}),
     (
         "Dropped",
         {
-            "dropped_publishes": "While Kafka stalled",
+            "dropped_publishes": "Kafka stalled",
             "dropped_slow": "Slow client",
-            "dropped_over_rate": "Over its rate",
+            "dropped_over_rate": "Rate limited",
             "dropped_large": "Too large",
             "dropped_expired": "Expired",
         },
     ),
-    ("Connections", {"connects": "Accepted", "refused": "Refused", "unauthorized": "Unauthorized"}),
+    ("Connections", {"connects": "Accepted", "refused": "Rejected", "unauthorized": "Unauthorized"}),
     (
-        "Ended connections",
-        {"takeovers": "Taken over", "protocol_errors": "Breach of the protocol", "disconnected_slow": "Slow"},
+        "Disconnects",
+        {"takeovers": "Taken over", "protocol_errors": "Protocol error", "disconnected_slow": "Slow"},
     ),
 )
 _ALL = ""
@@ -43,17 +43,17 @@ _ALL = ""
 
 @console_page("/history", "History")
 async def history(view: View) -> None:
-    """Charts of what was counted."""
-    page_head("History", "What gateways have counted, per second, from the statistics in the database.")
+    """Chart the selected time range and node."""
+    page_head("History", "Message and connection rates from the statistics store.")
     known = await view.calls.get("/statistics/counters")
     with ui.element("div").classes("tools"):
-        span = choice_field("Time", _SPANS, "3600")
-        node = choice_field("Node", {_ALL: "All together", **{name: name for name in known["nodes"]}}, _ALL)
+        span = choice_field("Time range", _SPANS, "3600")
+        node = choice_field("Node", {_ALL: "All nodes", **{name: name for name in known["nodes"]}}, _ALL)
     with ui.element("div").classes("grid"):
         charts = {title: _chart(title) for title, _ in _CHARTS}
 
     async def show() -> None:
-        with view.telling():
+        with view.showing_errors():
             now_ms = epoch_ms()
             query = {
                 "from": now_ms - int(span.value or 3600) * 1000,
@@ -62,7 +62,7 @@ async def history(view: View) -> None:
             }
             for title, counters in _CHARTS:
                 found = await view.calls.get("/statistics", counter=list(counters), **query)
-                charts[title].options.update(lines(_together(found, counters)))
+                charts[title].options.update(lines(_total_rates(found, counters)))
                 charts[title].update()
 
     span.on_value_change(show)
@@ -79,7 +79,7 @@ def _chart(title: str) -> ui.echart:
     return chart
 
 
-def _together(found: dict[str, Any], counters: dict[str, str]) -> list[Series]:
+def _total_rates(found: dict[str, Any], counters: dict[str, str]) -> list[Series]:
     """Each counter's increase per second, summed over nodes."""
     seconds = found["step_ms"] / 1000
     sums: dict[str, defaultdict[int, float]] = {counter: defaultdict(float) for counter in counters}

@@ -1,14 +1,14 @@
-"""An MQTT client in the browser, over WebSocket, to try what clients do."""
+"""An in-browser MQTT client for testing over WebSocket."""
 
 from __future__ import annotations
 
 from nicegui import ui
 
-from admin.console.calls import ProblemAnswer
-from admin.console.parts import page_head
+from admin.console.calls import ApiError
 from admin.console.shell import console_page
 from admin.console.static_files import STATIC
 from admin.console.view import View
+from admin.console.widgets import page_head
 from contracts.state_record import EDGE
 
 
@@ -20,7 +20,7 @@ class _MqttClient(
 
 @console_page("/mqtt-client", "MQTT client")
 async def mqtt_client(view: View) -> None:
-    """The page; what it does stands in the component, and never comes to this process."""
+    """Embed the client. Its MQTT traffic never passes through the admin server."""
     page_head(
         "MQTT client",
         "It runs in this browser and connects to a gateway over WebSocket, as a web application does.",
@@ -33,7 +33,7 @@ async def _gateways(view: View) -> list[dict[str, str]]:
     """The WebSocket listeners. Remote edges come last, because the browser may not reach them."""
     try:
         nodes = await view.calls.get("/nodes")
-    except ProblemAnswer:
+    except ApiError:
         return []
     return [
         {"node": node["node"], "scheme": scheme, "address": node["listeners"][kind]}

@@ -10,16 +10,20 @@ from nicegui import ui
 
 from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal
-from admin.console.listing import Action, Cell, Column, Listing, Row, whole
-from admin.console.parts import facts, heading, notice, page_head
+from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
+from admin.console.widgets import facts, heading, notice, page_head
 from admin.words import ago, counted, duration, listed, moment, node_kind, rate, size
 from contracts.state_record import COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
 
-SECONDS_BETWEEN = 5.0
-NODE_STATES = {"living": ("Living", "good"), "silent": ("Silent", "bad"), "stopped": ("Stopped", "quiet")}
+REFRESH_SECONDS = 5.0
+NODE_STATES = {
+    "living": ("Running", "good"),
+    "silent": ("Unresponsive", "bad"),
+    "stopped": ("Stopped", "quiet"),
+}
 
 
 @console_page("/nodes", "Nodes")
@@ -32,7 +36,7 @@ async def nodes(view: View) -> None:
         confirm_removal(
             view,
             f"Forget {row['node']}?",
-            "It is listed again as soon as it is started.",
+            "It reappears in the list if it restarts.",
             f"/nodes/{encode_name(row['node'])}",
             listing.refresh,
             verb="Forget",
@@ -41,7 +45,7 @@ async def nodes(view: View) -> None:
     listing = Listing(
         view,
         "nodes",
-        whole(view, "/nodes", "node"),
+        unpaged(view, "/nodes", "node"),
         (
             Column("Node", lambda row: Cell(row["node"], href=f"/node?name={quote(row['node'], safe='')}")),
             Column("Role", _role),
@@ -50,7 +54,7 @@ async def nodes(view: View) -> None:
             _client_column("Subscriptions", lambda row: f"{row['subscriptions']:,}"),
             _client_column("In per second", lambda row: rate(row["messages"]["in_per_s"])),
             _client_column("Out per second", lambda row: rate(row["messages"]["out_per_s"])),
-            Column("Processor", lambda row: f"{row['cpu_percent']:.0f} %", number=True),
+            Column("CPU", lambda row: f"{row['cpu_percent']:.0f} %", number=True),
             Column(
                 "Memory", lambda row: size(row["memory_bytes"]) if row["memory_bytes"] else "", number=True
             ),
@@ -63,7 +67,7 @@ async def nodes(view: View) -> None:
         search=None,
     )
     await listing.refresh()
-    ui.timer(SECONDS_BETWEEN, listing.refresh, immediate=False)
+    ui.timer(REFRESH_SECONDS, listing.refresh, immediate=False)
 
 
 def _client_column(title: str, text: Callable[[Row], str]) -> Column:
@@ -94,14 +98,14 @@ async def node(view: View) -> None:
     content = ui.element("div").style("display: grid; gap: 14px")
 
     async def refresh() -> None:
-        with view.telling():
+        with view.showing_errors():
             found = await view.calls.get(f"/nodes/{encode_name(name)}")
             content.clear()
             with content:
                 _show_node(found)
 
     await refresh()
-    ui.timer(SECONDS_BETWEEN, refresh, immediate=False)
+    ui.timer(REFRESH_SECONDS, refresh, immediate=False)
 
 
 def _show_node(found: dict[str, Any]) -> None:
@@ -120,12 +124,12 @@ def _show_node(found: dict[str, Any]) -> None:
                 facts(_spool(found["spool"], found["seen_ms_ago"]))
         if found["role"] != EDGE:
             with ui.element("section").classes("card"):
-                heading(2, "Its view of the router")
+                heading(2, "Router probes")
                 facts(_routing(found["router"]))
     with ui.element("section").classes("card"):
-        heading(2, "Counted since it started")
+        heading(2, "Counters since startup")
         with ui.element("div").classes("counted"):
-            facts([(_spoken(name), f"{count:,}") for name, count in sorted(found["counters"].items())])
+            facts([(_counter_label(name), f"{count:,}") for name, count in sorted(found["counters"].items())])
 
 
 def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
@@ -134,12 +138,12 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("State", _node_state(found)),
         ("Version", found["version"]),
         ("Started", moment(found["started_at_ms"])),
-        ("Processor", f"{found['cpu_percent']:.1f} % of one"),
+        ("CPU", f"{found['cpu_percent']:.1f} % of one core"),
         ("Memory", size(found["memory_bytes"]) if found["memory_bytes"] else ""),
     ]
     if found["role"] != COORDINATOR:
         details += [
-            *((f"Listens ({kind})", Cell(at, mono=True)) for kind, at in found["listeners"].items()),
+            *((f"Listener ({kind})", Cell(at, mono=True)) for kind, at in found["listeners"].items()),
             ("Clients", f"{found['connections']:,}"),
             ("Subscriptions", f"{found['subscriptions']:,}"),
             (
@@ -148,14 +152,14 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
             ),
         ]
     if strategies := found["share_strategies"]:
-        shown = (f"{group or 'all others'}: {name.replace('_', ' ')}" for group, name in strategies.items())
+        shown = (f"{group or 'default'}: {name.replace('_', ' ')}" for group, name in strategies.items())
         details.append(("Share strategies", "; ".join(shown)))
     return details
 
 
 def _spool(spool: dict[str, Any], seen_ms_ago: int) -> list[tuple[str, Cell | str]]:
     return [
-        ("Waiting", counted(spool["records"], "message")),
+        ("Queued", counted(spool["records"], "message")),
         ("Oldest", duration(spool["oldest_age_s"]) if spool["records"] else ""),
         ("Size", f"{size(spool['size_bytes'])} of {size(spool['limit_bytes'])}"),
         ("Reported", f"{duration(seen_ms_ago / 1000)} ago"),
@@ -164,14 +168,14 @@ def _spool(spool: dict[str, Any], seen_ms_ago: int) -> list[tuple[str, Cell | st
 
 def _routing(router: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     latency = router["latency_ms"]
-    measured = f"half within {latency['p50']:.1f} ms" if latency else ""
+    measured = f"p50 {latency['p50']:.1f} ms" if latency else ""
     return [
         ("Generation", str(router["generation"] or "")),
-        ("Latency", Cell(measured, note=f"99 % within {latency['p99']:.1f} ms") if measured else ""),
+        ("Latency", Cell(measured, note=f"p99 {latency['p99']:.1f} ms") if measured else ""),
         ("Unanswered probes", str(router["outstanding_probes"])),
         ("Backlog", counted(router["backlog"] or 0, "record")),
     ]
 
 
-def _spoken(counter: str) -> str:
+def _counter_label(counter: str) -> str:
     return counter.replace("_", " ").capitalize()

@@ -1,4 +1,4 @@
-"""The overview: what the broker does, at a glance, and how the last minutes went."""
+"""The overview page: key figures, warnings and recent charts."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from typing import Any
 
 from nicegui import ui
 
-from admin.console.calls import ProblemAnswer
+from admin.console.calls import ApiError
 from admin.console.charts import Series, lines
-from admin.console.parts import Figures, heading, notice, page_head
 from admin.console.recent import Recent
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
+from admin.console.widgets import Figures, heading, notice, page_head
 from admin.words import counted, listed, rate
 from contracts.state_record import COORDINATOR
 
-SECONDS_BETWEEN = 5.0
-"""Gateways tell how they are as often."""
+REFRESH_SECONDS = 5.0
+"""Matches the gateways' reporting interval."""
 ROUTER_STATES = {
     "running": ("Running", "good"),
     "rolling_over": ("Rolling over", "good"),
@@ -26,7 +26,7 @@ ROUTER_STATES = {
     "failed": ("Failed", "bad"),
     "stopped": ("Stopped", "bad"),
     "restarting": ("Restarting", "bad"),
-    "silent": ("Silent", "bad"),
+    "silent": ("Unresponsive", "bad"),
     "unknown": ("Unknown", "warn"),
     "standby": ("Standby", "quiet"),
     "superseded": ("Superseded", "warn"),
@@ -37,9 +37,9 @@ _BY_NODE: dict[str, Recent] = {}
 
 @console_page("/", "Overview")
 async def overview(view: View) -> None:
-    """The first page; it goes on while it is open."""
+    """The home page, refreshed periodically."""
     page_head("Overview")
-    said = ui.element("div").props("aria-live=polite").classes("said")
+    notices = ui.element("div").props("aria-live=polite").classes("notices")
     figures = Figures(
         {
             "in": "Messages in",
@@ -53,17 +53,17 @@ async def overview(view: View) -> None:
     with ui.element("div").classes("grid"):
         charts = {name: _chart(title) for name, title in _CHARTS.items()}
 
-    async def look() -> None:
+    async def refresh() -> None:
         problem = None
         try:
             found = await view.calls.get("/overview")
             nodes = await view.calls.get("/nodes")
-        except ProblemAnswer as answer:
+        except ApiError as answer:
             if answer.is_logged_out:
-                view.tell(answer)
+                view.show_error(answer)
             problem = sentence(answer.detail)
-        said.clear()
-        with said:
+        notices.clear()
+        with notices:
             for text in [problem] if problem else [*found["warnings"], *found["security_warnings"]]:
                 notice(text, "bad" if problem else "warn")
         if problem is None:
@@ -73,14 +73,14 @@ async def overview(view: View) -> None:
                 chart.options.update(_options(name))
                 chart.update()
 
-    await look()
-    ui.timer(SECONDS_BETWEEN, look, immediate=False)
+    await refresh()
+    ui.timer(REFRESH_SECONDS, refresh, immediate=False)
 
 
 _CHARTS = {
     "messages": "Messages per second",
     "sessions": "Sessions",
-    "latency": "Latency through the router",
+    "latency": "Router latency",
     "nodes": "Messages per second, by node",
 }
 
@@ -96,7 +96,7 @@ def _chart(title: str) -> ui.echart:
         heading(2, title)
         chart = ui.echart(lines([]), renderer="svg").classes("chart")
         chart.props["role"] = "img"
-        chart.props["aria-label"] = f"Chart: {title}, over the last quarter of an hour"
+        chart.props["aria-label"] = f"Chart: {title}, over the last 15 minutes"
     return chart
 
 
@@ -108,13 +108,11 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     kept = "" if sessions["total"] is None else f"of {counted(sessions['total'], 'session')}"
     figures.set("connected", f"{sessions['connected']:,}", kept)
     if router["latency_p50_ms"] is None:
-        figures.set("latency", "–", "no gateway has measured it")
+        figures.set("latency", "–", "not measured")
     else:
-        figures.set(
-            "latency", f"{router['latency_p50_ms']:.1f} ms", f"99 % within {router['latency_p99_ms']:.1f} ms"
-        )
+        figures.set("latency", f"{router['latency_p50_ms']:.1f} ms", f"p99 {router['latency_p99_ms']:.1f} ms")
     state, _ = router_state(router)
-    silent = f", {listed(nodes['silent'])} silent" if nodes["silent"] else ""
+    silent = f", {listed(nodes['silent'])} unresponsive" if nodes["silent"] else ""
     standbys = sum(one["state"] == "standby" for one in found["routers"])
     ready = f"{counted(standbys, 'standby')}, " if standbys else ""
     figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
@@ -151,11 +149,11 @@ def _options(name: str) -> dict[str, Any]:
         case "latency":
             return lines(
                 [
-                    Series("Half within", _RECENT.points("router", "latency_p50_ms")),
-                    Series("99 % within", _RECENT.points("router", "latency_p99_ms")),
+                    Series("p50", _RECENT.points("router", "latency_p50_ms")),
+                    Series("p99", _RECENT.points("router", "latency_p99_ms")),
                 ],
                 unit="ms",
             )
         case _:
             points = {node: seen.points("messages", "in_per_s") for node, seen in sorted(_BY_NODE.items())}
-            return lines([Series(f"{node} in", told) for node, told in points.items()])
+            return lines([Series(f"{node} in", samples) for node, samples in points.items()])

@@ -1,4 +1,4 @@
-"""The form of a provider's settings, made from the schema that the API gives."""
+"""A provider's settings form, generated from its JSON schema."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from typing import Any
 from nicegui import ui
 
 from admin.api.path_names import encode_name
-from admin.console.calls import ProblemAnswer
+from admin.console.calls import ApiError
 from admin.console.fields import choice_field, lines_field, number_field, text_field, typed, typed_lines
 from admin.console.listing import Row
 from admin.console.view import View
 
-_KEPT = "A secret is there; left empty, it stays"
+_KEPT = "Leave empty to keep the stored secret"
 
 
 class ProviderForm:
@@ -28,10 +28,10 @@ class ProviderForm:
         self._secrets: set[str] = set()
 
     def fill(self) -> None:
-        """Make the fields."""
+        """Create the fields."""
         properties = self._row["settings_schema"].get("properties", {})
         if not properties:
-            ui.label("It has no settings.").classes("soft")
+            ui.label("This provider has no settings.").classes("soft")
         for name, schema in properties.items():
             self._fields[name] = self._field(name, schema)
 
@@ -57,7 +57,7 @@ class ProviderForm:
             return lambda: number.value if number.value is None or number.value % 1 else int(number.value)
         if kinds & {"array"}:
             lines = lines_field(
-                label, "\n".join(map(str, value or [])), hint=f"{hint} One a line.".strip(), rows=3
+                label, "\n".join(map(str, value or [])), hint=f"{hint} One per line.".strip(), rows=3
             )
             return lambda: typed_lines(lines.value)
         if "object" in kinds:
@@ -65,14 +65,14 @@ class ProviderForm:
                 label, json.dumps(value) if value else "", hint=f"{hint} As JSON.".strip(), rows=3
             )
             return lambda: _object(label, document.value)
-        if name.endswith("_key"):  # PEM has lines
+        if name.endswith("_key"):  # PEM is multi-line
             key = lines_field(label, value or "", hint=hint)
             return lambda: typed(key.value)
         text = text_field(label, "" if value is None else str(value), hint=hint)
         return lambda: typed(text.value)
 
     async def submit(self) -> None:
-        """Send them to the API; what is empty is left out, so that its default holds, and a secret stays."""
+        """Save the settings. Empty fields are omitted, which restores defaults and keeps secrets."""
         given = {
             name: value for name, read in self._fields.items() if (value := read()) not in (None, [], {})
         }
@@ -83,13 +83,13 @@ class ProviderForm:
 
 
 def _object(label: str, text: str | None) -> dict[str, Any]:
-    """What stands in a field as a JSON object."""
+    """Parse a field as a JSON object."""
     try:
         found = json.loads(text or "{}")
     except ValueError:
         found = None
     if not isinstance(found, dict):
-        raise ProblemAnswer(
-            HTTPStatus.UNPROCESSABLE_ENTITY, f'{label}: write a JSON object, as in {{"name": "value"}}'
+        raise ApiError(
+            HTTPStatus.UNPROCESSABLE_ENTITY, f'{label}: expected a JSON object, such as {{"name": "value"}}'
         )
     return found

@@ -1,4 +1,4 @@
-"""Authentication providers: which are asked, in which order, and how each is set."""
+"""The order and settings of authentication providers."""
 
 from __future__ import annotations
 
@@ -7,29 +7,29 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
-from admin.console.listing import Action, Cell, Column, Listing, Row, whole_of
+from admin.console.listing import Action, Cell, Column, Listing, Row, from_rows
 from admin.console.pages.provider_form import ProviderForm
-from admin.console.parts import heading, notice, page_head
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
+from admin.console.widgets import heading, notice, page_head
 from admin.words import listed
 from identity.roles import Role
 
 
 @console_page("/providers", "Authentication")
 async def providers(view: View) -> None:
-    """The order, and the providers."""
+    """List the stored providers and those in effect on each node."""
     page_head(
         "Authentication",
-        "Providers are asked in this order: the first that knows a client lets it in, and one that refuses it ends it.",
+        "Providers are tried in this order until one accepts or rejects the client.",
     )
-    told = ui.element("div").style("display: grid; gap: 16px")
+    content = ui.element("div").style("display: grid; gap: 16px")
 
     async def refresh() -> None:
-        with view.telling():
+        with view.showing_errors():
             found = await view.calls.get("/authentication")
-            told.clear()
-            with told:
+            content.clear()
+            with content:
                 await _Order(view, found, refresh).show()
 
     await refresh()
@@ -38,16 +38,16 @@ async def providers(view: View) -> None:
 class _Order:
     def __init__(self, view: View, found: dict[str, Any], refresh: Any) -> None:
         self._view, self._refresh = view, refresh
-        self._asked: list[str] | None = found["providers"]
+        self._enabled: list[str] | None = found["providers"]
         self._available: list[Row] = found["available"]
         self._nodes: list[dict[str, Any]] = found["nodes"]
 
     async def show(self) -> None:
-        """Put all of it on the page."""
-        if self._asked is None:
-            notice("Nothing is stored here: each gateway does what its own environment says.")
-        elif not self._asked:
-            notice("No provider is asked: everybody is let in.", "warn")
+        """Add the notices and both tables to the page."""
+        if self._enabled is None:
+            notice("No order is stored: each gateway uses the providers set in its environment.")
+        elif not self._enabled:
+            notice("No provider is enabled: all clients are accepted.", "warn")
         for node in self._nodes:
             if node["error"]:
                 notice(f"{node['node']}: {sentence(node['error'])}", "bad")
@@ -55,57 +55,64 @@ class _Order:
         listing = Listing(
             self._view,
             "providers",
-            whole_of(self._sorted()),
-            _columns(self._place),
+            from_rows(self._sorted()),
+            _columns(self._position),
             self._actions() if may else (),
-            empty="There are none.",
+            empty="No providers.",
             search=None,
         )
         await listing.refresh()
-        if may and self._asked is not None:
+        if may and self._enabled is not None:
             with ui.element("div").classes("buttons"):
-                ui.button("Back to the gateways' environment", on_click=self._forget).props("outline no-caps")
-        heading(2, "What gateways do now")
+                ui.button("Reset to the gateways' environment", on_click=self._forget).props(
+                    "outline no-caps"
+                )
+        heading(2, "Providers in effect")
         shown = Listing(
-            self._view, "nodes", whole_of(self._nodes), _NODE_COLUMNS, empty="No node is known.", search=None
+            self._view,
+            "nodes",
+            from_rows(self._nodes),
+            _NODE_COLUMNS,
+            empty="No running gateways.",
+            search=None,
         )
         await shown.refresh()
 
     def _sorted(self) -> list[Row]:
-        asked = self._asked or []
+        enabled = self._enabled or []
         return sorted(
-            self._available, key=lambda row: (row["name"] not in asked, self._place(row), row["name"])
+            self._available, key=lambda row: (row["name"] not in enabled, self._position(row), row["name"])
         )
 
-    def _place(self, row: Row) -> int:
-        asked = self._asked or []
-        return asked.index(row["name"]) + 1 if row["name"] in asked else 0
+    def _position(self, row: Row) -> int:
+        enabled = self._enabled or []
+        return enabled.index(row["name"]) + 1 if row["name"] in enabled else 0
 
     def _actions(self) -> tuple[Action, ...]:
         return (
             Action("Settings", self._edit),
             Action(
-                "Switch on",
-                lambda row: self._order([*(self._asked or []), row["name"]]),
-                applies=lambda row: not self._place(row),
+                "Enable",
+                lambda row: self._order([*(self._enabled or []), row["name"]]),
+                applies=lambda row: not self._position(row),
             ),
-            Action("Ask earlier", self._earlier, applies=lambda row: self._place(row) > 1),
-            Action("Switch off", self._switch_off, danger=True, applies=lambda row: self._place(row) > 0),
+            Action("Move up", self._move_up, applies=lambda row: self._position(row) > 1),
+            Action("Disable", self._disable, danger=True, applies=lambda row: self._position(row) > 0),
         )
 
     async def _order(self, names: list[str]) -> None:
-        with self._view.telling():
+        with self._view.showing_errors():
             await self._view.calls.send("PUT", "/authentication/order", {"providers": names})
             await self._refresh()
 
-    async def _earlier(self, row: Row) -> None:
-        names = list(self._asked or [])
+    async def _move_up(self, row: Row) -> None:
+        names = list(self._enabled or [])
         at = names.index(row["name"])
         names[at - 1], names[at] = names[at], names[at - 1]
         await self._order(names)
 
-    def _switch_off(self, row: Row) -> None:
-        left = [name for name in self._asked or [] if name != row["name"]]
+    def _disable(self, row: Row) -> None:
+        left = [name for name in self._enabled or [] if name != row["name"]]
 
         async def act() -> None:
             order = {"providers": left} if left else {"providers": left, "let_everybody_in": True}
@@ -113,51 +120,49 @@ class _Order:
             await self._refresh()
 
         consequence = (
-            f"Clients are known by {listed(left)} only."
+            f"Clients will be authenticated by {listed(left)} only."
             if left
-            else "It is the last one: then everybody is let in, whoever they are."
+            else "This is the last provider. Without it, all clients are accepted without authentication."
         )
-        confirm(f"Switch {row['name']} off?", consequence, "Switch off", act)
+        confirm(f"Disable {row['name']}?", consequence, "Disable", act)
 
     def _forget(self) -> None:
         confirm_removal(
             self._view,
-            "Forget this order?",
-            "Each gateway then does what its own environment says.",
+            "Reset the provider order?",
+            "Each gateway will use the providers set in its environment.",
             "/authentication/order",
             self._refresh,
-            verb="Forget",
+            verb="Reset",
         )
 
     async def _edit(self, row: Row) -> None:
-        with self._view.telling():
+        with self._view.showing_errors():
             provider = await self._view.calls.get(f"/authentication/providers/{row['name']}")
             form = ProviderForm(self._view, provider, self._refresh)
             form_dialog(f"Settings of {row['name']}", "Save", form.fill, form.submit)
 
 
-def _columns(place: Any) -> tuple[Column, ...]:
+def _columns(position: Any) -> tuple[Column, ...]:
     return (
         Column("Provider", lambda row: row["name"]),
         Column(
             "State",
             lambda row: (
-                Cell(f"Asked as number {place(row)}", tone="good")
-                if place(row)
-                else Cell("Off", tone="quiet")
+                Cell(f"Enabled, position {position(row)}", tone="good")
+                if position(row)
+                else Cell("Disabled", tone="quiet")
             ),
         ),
-        Column("Settings", lambda row: ", ".join(sorted(row["settings"])) or "its defaults"),
+        Column("Settings", lambda row: ", ".join(sorted(row["settings"])) or "defaults"),
     )
 
 
 _NODE_COLUMNS = (
     Column("Node", lambda row: row["node"]),
-    Column("Asks", lambda row: listed(row["providers"]) or "nobody: everybody is let in"),
+    Column("Providers", lambda row: listed(row["providers"]) or "none: all clients are accepted"),
     Column(
-        "By",
-        lambda row: {"database": "what is stored here", "environment": "its environment"}.get(
-            row["source"], "nothing"
-        ),
+        "Source",
+        lambda row: row["source"],
     ),
 )

@@ -1,4 +1,4 @@
-"""Retained messages: found, read, deleted."""
+"""List, read and delete retained messages."""
 
 from __future__ import annotations
 
@@ -11,32 +11,32 @@ from admin.console.dialogs import confirm_removal, show_dialog
 from admin.console.fields import text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.pages.clients import client_cell
-from admin.console.parts import facts, page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import facts, page_head
 from admin.words import ago, moment, size
 from contracts.wall_clock import epoch_ms
 
-_LONGEST_SHOWN = 20_000
-"""Characters of a payload that are shown."""
+_MAX_PAYLOAD_CHARS = 20_000
+"""Longer payloads are truncated for display."""
 
 
 @console_page("/retained", "Retained messages")
 async def retained(view: View) -> None:
-    """The list."""
-    buttons = page_head("Retained messages", "The last message of a topic that new subscriptions are sent.")
+    """List retained messages."""
+    buttons = page_head("Retained messages", "Each topic's retained message is sent to new subscribers.")
     listing: Listing
     matching: ui.input
 
     async def read(row: Row) -> None:
-        with view.telling():
+        with view.showing_errors():
             _show(await view.calls.get("/retained/message", topic=row["topic"]))
 
     def delete(row: Row) -> None:
         confirm_removal(
             view,
             f"Delete the retained message of {row['topic']}?",
-            "New subscriptions are sent nothing for this topic, until something is retained there again.",
+            "New subscribers will no longer receive it.",
             "/retained/message",
             listing.refresh,
             verb="Delete",
@@ -57,16 +57,16 @@ async def retained(view: View) -> None:
             Column("Size", lambda row: size(row["size"]), number=True, sort="size"),
             Column("QoS", lambda row: str(row["qos"])),
             Column("Published", _published, sort="published_at_ms"),
-            Column("By", lambda row: client_cell(row["client_id"]) if row["client_id"] else ""),
-            Column("Ends", lambda row: moment(row["expires_at_ms"])),
+            Column("Publisher", lambda row: client_cell(row["client_id"]) if row["client_id"] else ""),
+            Column("Expires", lambda row: moment(row["expires_at_ms"])),
         ),
         (Action("Read", read), *((Action("Delete", delete, danger=True),) if view.may_change else ())),
-        empty="No message is retained.",
+        empty="No retained messages.",
         search="Search by topic",
     )
     with listing.tools:
-        matching = text_field("Only topics that match this filter", mono=True)
-        matching.props("clearable debounce=300").on_value_change(listing.search_anew)
+        matching = text_field("Topic filter", mono=True)
+        matching.props("clearable debounce=300").on_value_change(listing.reload)
         ui.button("Refresh", on_click=listing.refresh).props("outline no-caps")
     await listing.refresh()
 
@@ -89,24 +89,24 @@ def _payload(payload: dict[str, Any]) -> None:
     elif payload["text"] is not None:
         text = payload["text"]
     else:
-        ui.label("It is no text; here it is in Base64.").classes("soft")
+        ui.label("Binary payload, shown as Base64.").classes("soft")
         text = payload["base64"]
     with ui.element("pre").classes("payload").props("tabindex=0"):
-        ui.label(text[:_LONGEST_SHOWN])
-    if len(text) > _LONGEST_SHOWN:
-        ui.label(f"The first {_LONGEST_SHOWN:,} characters of {len(text):,}.").classes("soft")
+        ui.label(text[:_MAX_PAYLOAD_CHARS])
+    if len(text) > _MAX_PAYLOAD_CHARS:
+        ui.label(f"The first {_MAX_PAYLOAD_CHARS:,} characters of {len(text):,}.").classes("soft")
 
 
 def _properties(message: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     properties = message["properties"]
-    told: list[tuple[str, Cell | str]] = [
+    items: list[tuple[str, Cell | str]] = [
         ("QoS", str(message["qos"])),
         ("Size", size(message["size"])),
         ("Published", moment(message["published_at_ms"])),
-        ("By", client_cell(message["client_id"]) if message["client_id"] else ""),
-        ("Ends", moment(message["expires_at_ms"])),
+        ("Publisher", client_cell(message["client_id"]) if message["client_id"] else ""),
+        ("Expires", moment(message["expires_at_ms"])),
         ("Content type", properties["content_type"] or ""),
         ("Response topic", Cell(properties["response_topic"] or "", mono=True)),
         ("Correlation data", Cell(properties["correlation_data"] or "", mono=True)),
     ]
-    return told + [(name, Cell(value)) for name, value in properties["user_properties"]]
+    return items + [(name, Cell(value)) for name, value in properties["user_properties"]]

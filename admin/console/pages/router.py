@@ -8,34 +8,34 @@ from nicegui import ui
 
 from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal
-from admin.console.listing import Action, Cell, Column, Listing, Row, whole
+from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.pages.overview import router_state
-from admin.console.parts import facts, heading, notice, page_head
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
+from admin.console.widgets import facts, heading, notice, page_head
 from admin.words import ago, counted, duration, listed, moment
 from contracts.wall_clock import epoch_ms
 
-SECONDS_BETWEEN = 5.0
+REFRESH_SECONDS = 5.0
 
 
 @console_page("/router", "Router")
 async def router(view: View) -> None:
     """The router's query."""
-    page_head("Router", "The Spark query that brings every message to those who subscribe to it.")
+    page_head("Router", "The Spark query that routes messages to subscribers.")
     routers = _routers(view)
-    told = ui.element("div").style("display: grid; gap: 14px")
+    content = ui.element("div").style("display: grid; gap: 14px")
 
     async def refresh() -> None:
         await routers.refresh()
-        with view.telling():
+        with view.showing_errors():
             found = await view.calls.get("/router")
-            told.clear()
-            with told:
-                _tell_router(found)
+            content.clear()
+            with content:
+                _show_router(found)
 
     await refresh()
-    ui.timer(SECONDS_BETWEEN, refresh, immediate=False)
+    ui.timer(REFRESH_SECONDS, refresh, immediate=False)
 
 
 def _routers(view: View) -> Listing:
@@ -43,7 +43,7 @@ def _routers(view: View) -> Listing:
         confirm_removal(
             view,
             f"Forget {row['router_id']}?",
-            "It is listed again as soon as it is started.",
+            "It reappears in the list if it restarts.",
             f"/routers/{encode_name(row['router_id'])}",
             listing.refresh,
             verb="Forget",
@@ -52,7 +52,7 @@ def _routers(view: View) -> Listing:
     listing: Listing = Listing(
         view,
         "routers",
-        whole(view, "/routers", "router_id"),
+        unpaged(view, "/routers", "router_id"),
         (
             Column("Router", lambda row: row["router_id"] or "unnamed"),
             Column("State", _instance_state),
@@ -78,52 +78,52 @@ def _instance_state(row: Row) -> Cell:
     return Cell(state, tone=tone)
 
 
-def _tell_router(found: dict[str, Any]) -> None:
+def _show_router(found: dict[str, Any]) -> None:
     now_ms = epoch_ms()
     state, tone = router_state(found)
     for check in found["failing"]:
         notice(sentence(check["reason"]), "bad")
     if found["last_failure"]:
-        notice(f"Its last failure: {found['last_failure']}", "warn")
+        notice(f"Last failure: {found['last_failure']}", "warn")
     with ui.element("div").classes("grid"):
         with ui.element("section").classes("card"):
             heading(2, "Query")
             facts(
                 [
-                    ("State", Cell(state, tone=tone, note=_heard(found))),
+                    ("State", Cell(state, tone=tone, note=_last_report(found))),
                     ("Latency", _latency(found)),
                     ("Backlog", "" if found["backlog"] is None else counted(found["backlog"], "record")),
                     ("Generation", _generation(found, now_ms)),
                     ("Rollovers", Cell(f"{found['rollovers']:,}", note=_rollovers(found))),
                     ("Restarts", f"{found['restarts']:,}"),
                     ("Trigger", found["trigger"] or ""),
-                    ("Shapes of filters", "" if found["shapes"] is None else str(found["shapes"])),
+                    ("Filter shapes", "" if found["shapes"] is None else str(found["shapes"])),
                     ("Version", found["version"] or ""),
                     ("Started", moment(found["started_at_ms"])),
-                    ("In quarantine", listed([str(one) for one in found["quarantine"]])),
+                    ("Quarantined topics", listed([str(one) for one in found["quarantine"]])),
                     ("Missing Kafka topics", listed([str(one) for one in found["missing"]])),
                 ]
             )
         with ui.element("section").classes("card"):
-            heading(2, "Table of subscriptions")
-            ui.label("How far it has read each partition of the subscription log.").classes("soft")
+            heading(2, "Route table")
+            ui.label("The router's offset in each partition of the subscription log.").classes("soft")
             facts([(f"Partition {one['partition']}", _table_version(one)) for one in found["table"]])
 
 
 def _generation(found: dict[str, Any], now_ms: int) -> Cell:
     if found["generation"] is None:
         return Cell("")
-    return Cell(str(found["generation"]), note=f"began {ago(found['generation_started_at_ms'], now_ms)}")
+    return Cell(str(found["generation"]), note=f"started {ago(found['generation_started_at_ms'], now_ms)}")
 
 
-def _heard(found: dict[str, Any]) -> str | None:
-    return None if found["seen_ms_ago"] is None else f"heard of {duration(found['seen_ms_ago'] / 1000)} ago"
+def _last_report(found: dict[str, Any]) -> str | None:
+    return None if found["seen_ms_ago"] is None else f"reported {duration(found['seen_ms_ago'] / 1000)} ago"
 
 
 def _latency(found: dict[str, Any]) -> str:
     if found["latency_p50_ms"] is None:
         return "not measured"
-    return f"half within {found['latency_p50_ms']:.1f} ms, 99 % within {found['latency_p99_ms']:.1f} ms"
+    return f"p50 {found['latency_p50_ms']:.1f} ms, p99 {found['latency_p99_ms']:.1f} ms"
 
 
 def _rollovers(found: dict[str, Any]) -> str | None:
@@ -136,6 +136,6 @@ def _rollovers(found: dict[str, Any]) -> str | None:
 
 def _table_version(one: dict[str, Any]) -> str:
     if one["version"] is None or one["end"] is None:
-        return "not known"
+        return "unknown"
     behind = one["end"] - one["version"]
-    return f"{one['version']:,} of {one['end']:,}" if behind > 0 else f"all of {one['end']:,}"
+    return f"{one['version']:,} of {one['end']:,}" if behind > 0 else f"{one['end']:,} (up to date)"

@@ -1,4 +1,4 @@
-"""What applications share: filters with a Kafka topic of their own."""
+"""Shared-subscription topics for APPLICATION clients."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from nicegui import ui
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.fields import number_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
-from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 from admin.words import counted
 
 _DEFAULT_PARTITIONS = 4
@@ -17,10 +17,10 @@ _DEFAULT_PARTITIONS = 4
 
 @console_page("/shared-subscriptions", "Shared subscriptions")
 async def shared_subscriptions(view: View) -> None:
-    """The list."""
+    """List, create, remove and reconcile the topics."""
     buttons = page_head(
         "Shared subscriptions",
-        "Filters that persistent applications share: each needs a Kafka topic, made here. Devices share without one.",
+        "Persistent applications need a Kafka topic for each shared filter. Devices do not.",
     )
     listing: Listing
 
@@ -33,7 +33,7 @@ async def shared_subscriptions(view: View) -> None:
                 "Partitions",
                 _DEFAULT_PARTITIONS,
                 low=1,
-                hint="So many applications of a group can read at a time",
+                hint="Limits a group's parallel consumers",
             )
 
         async def submit() -> None:
@@ -47,31 +47,31 @@ async def shared_subscriptions(view: View) -> None:
         confirm_removal(
             view,
             f"Remove {row['filter']}?",
-            "Its Kafka topic is removed, with all that no application has taken yet.",
+            "Its Kafka topic is deleted, including unconsumed messages.",
             "/shared-subscriptions",
             listing.refresh,
             filter=row["filter"],
         )
 
-    def mend() -> None:
+    def reconcile() -> None:
         async def act() -> None:
-            done = await view.calls.send("POST", "/shared-subscriptions/mend")
+            done = await view.calls.send("POST", "/shared-subscriptions/reconcile")
             await listing.refresh()
             made = counted(len(done["made"]), "Kafka topic")
             stored = counted(len(done["stored"]), "entry", "entries")
-            ui.notify(f"{made} made, {stored} stored, {len(done['unknown']):,} unknown.", type="positive")
+            ui.notify(f"{made} created, {stored} stored, {len(done['unknown']):,} unknown.", type="positive")
 
         confirm(
-            "Mend the differences?",
-            "Kafka topics that are missing are made, and filters that only Kafka knows are stored. Nothing is removed.",
-            "Mend",
+            "Reconcile Kafka and the database?",
+            "Creates missing Kafka topics and stores missing database entries. Nothing is deleted.",
+            "Reconcile",
             act,
             is_destructive=False,
         )
 
     if view.may_change:
         with buttons:
-            ui.button("Mend", on_click=mend).props("outline no-caps")
+            ui.button("Reconcile", on_click=reconcile).props("outline no-caps")
             ui.button("New shared subscription", on_click=add).props(
                 "unelevated no-caps text-color=on-accent"
             )
@@ -80,7 +80,7 @@ async def shared_subscriptions(view: View) -> None:
         "shared subscriptions",
         paged(view, "/shared-subscriptions"),
         (
-            Column("Filter", lambda row: Cell(row["filter"] or "not known", mono=bool(row["filter"]))),
+            Column("Filter", lambda row: Cell(row["filter"] or "unknown", mono=bool(row["filter"]))),
             Column("State", _state),
             Column("Partitions", lambda row: str(row["partitions"]), number=True),
             Column("Kafka topic", lambda row: Cell(row["kafka_topic"], mono=True)),
@@ -88,7 +88,7 @@ async def shared_subscriptions(view: View) -> None:
         (Action("Remove", remove, danger=True, applies=lambda row: row["filter"] is not None),)
         if view.may_change
         else (),
-        empty="Applications share nothing yet.",
+        empty="No shared-subscription topics.",
         search="Search by filter",
     )
     await listing.refresh()

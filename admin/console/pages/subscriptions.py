@@ -8,23 +8,21 @@ from admin.console.fields import text_field
 from admin.console.listing import Cell, Column, Listing, Row, paged
 from admin.console.pages.client_subscriptions import options
 from admin.console.pages.clients import client_cell
-from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 
 _KINDS: dict[str, str] = {
-    "node": "directly",
-    "device": "kept for the device",
-    "app": "kept for the application",
+    "node": "direct",
+    "device": "device queue",
+    "app": "application topic",
 }
 
 
 @console_page("/subscriptions", "Subscriptions")
 async def subscriptions(view: View) -> None:
-    """The list; they are changed on their client's page."""
-    page_head(
-        "Subscriptions", "Who subscribes to what, on all nodes. They are changed on their client's page."
-    )
+    """List subscriptions, read-only."""
+    page_head("Subscriptions", "All subscriptions in the cluster. Edit them on the client's page.")
     topic: ui.input
     listing = Listing(
         view,
@@ -36,15 +34,15 @@ async def subscriptions(view: View) -> None:
             Column("Share group", lambda row: row["share_group"] or ""),
             Column("QoS", lambda row: str(row["qos"]), sort="qos"),
             Column("Node", lambda row: row["node"] or "", sort="node"),
-            Column("Delivered", _delivered),
+            Column("Delivery", _delivered),
             Column("Options", options),
         ),
-        empty="Nobody subscribes to anything.",
+        empty="No subscriptions.",
         search="Search by filter or client ID",
     )
     with listing.tools:
-        topic = text_field("Only those that match this topic", view.query.get("topic", ""))
-        topic.props("clearable debounce=300").on_value_change(listing.search_anew)
+        topic = text_field("Matching topic", view.query.get("topic", ""))
+        topic.props("clearable debounce=300").on_value_change(listing.reload)
         ui.button("Refresh", on_click=listing.refresh).props("outline no-caps")
     await listing.refresh()
 

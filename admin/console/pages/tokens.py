@@ -1,4 +1,4 @@
-"""Programs' tokens."""
+"""API tokens."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from nicegui import ui
 from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import number_field, text_field
-from admin.console.listing import Action, Cell, Column, Listing, Row, whole
-from admin.console.parts import page_head
+from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 from admin.words import ago, moment
 from contracts.wall_clock import epoch_ms
 
-LONGEST_DAYS = 3_650
+MAX_TOKEN_DAYS = 3_650
 
 
 @console_page("/tokens", "Tokens")
 async def tokens(view: View) -> None:
-    """One's own tokens; an administrator sees all."""
+    """List the user's tokens, or all tokens for an administrator."""
     buttons = page_head(
         "Tokens",
-        "Programs send one as <code>Authorization: Bearer</code>. A token has its user's role, and is shown once.",
+        "Send an API token as <code>Authorization: Bearer</code>. A token has its user's role, and is shown once.",
     )
 
     listing: Listing
@@ -31,8 +31,8 @@ async def tokens(view: View) -> None:
         form: dict[str, ui.input | ui.number] = {}
 
         def fill() -> None:
-            form["name"] = text_field("Name", required=True, hint="What the program is called")
-            form["days"] = number_field("Days until it ends", 90, low=1, high=LONGEST_DAYS)
+            form["name"] = text_field("Name", required=True, hint="For example, the program that uses it")
+            form["days"] = number_field("Lifetime (days)", 90, low=1, high=MAX_TOKEN_DAYS)
 
         async def submit() -> None:
             days = form["days"].value
@@ -47,7 +47,7 @@ async def tokens(view: View) -> None:
         confirm_removal(
             view,
             f"Remove {row['name']}?",
-            "Programs that send this token are turned away from now on.",
+            "Requests with this token will be rejected.",
             f"/tokens/{encode_name(row['user'])}/{encode_name(row['name'])}",
             listing.refresh,
         )
@@ -57,12 +57,12 @@ async def tokens(view: View) -> None:
     listing = Listing(
         view,
         "tokens",
-        whole(view, "/tokens", "name", "user"),
+        unpaged(view, "/tokens", "name", "user"),
         (
             Column("Name", lambda row: row["name"]),
             Column("User", lambda row: row["user"]),
-            Column("Made", lambda row: moment(row["created_at_ms"])),
-            Column("Ends", _ends),
+            Column("Created", lambda row: moment(row["created_at_ms"])),
+            Column("Expires", _ends),
         ),
         (Action("Remove", remove, danger=True),),
         empty="There are no tokens.",
@@ -74,18 +74,18 @@ async def tokens(view: View) -> None:
 def _ends(row: Row) -> Cell:
     now_ms = epoch_ms()
     if row["expires_at_ms"] <= now_ms:
-        return Cell("over", tone="quiet")
+        return Cell("expired", tone="quiet")
     return Cell(ago(row["expires_at_ms"], now_ms), hint=moment(row["expires_at_ms"]))
 
 
 def _show(name: str, token: str) -> None:
     with (
-        ui.dialog().props('persistent aria-label="The token"') as dialog,
+        ui.dialog().props('persistent aria-label="Token"') as dialog,
         ui.element("div").classes("form"),
         ui.element("div"),
     ):
         with ui.element("h2"):
-            ui.label(f"The token {name}")
+            ui.label(f"Token {name}")
         with ui.element("div").style("display: flex; flex-direction: column; gap: 14px; margin-top: 14px"):
             ui.label("Copy it now: it is not shown again.")
             ui.label(token).classes("secret").props("tabindex=0")

@@ -1,4 +1,4 @@
-"""Users of the administration."""
+"""Admin users."""
 
 from __future__ import annotations
 
@@ -7,23 +7,23 @@ from nicegui import ui
 from admin.api.path_names import encode_name
 from admin.console.dialogs import confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field, typed
-from admin.console.listing import Action, Cell, Column, Listing, Row, whole
-from admin.console.parts import page_head
+from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 from admin.words import moment
 
 ROLES = {
-    "viewer": "Viewer: looks",
-    "operator": "Operator: changes what concerns clients",
-    "administrator": "Administrator: changes users, too",
+    "viewer": "Viewer: read-only",
+    "operator": "Operator: manages clients",
+    "administrator": "Administrator: also manages users and providers",
 }
 
 
 @console_page("/users", "Users")
 async def users(view: View) -> None:
     """All users."""
-    buttons = page_head("Users", "Who may log in here. A role counts from the next click on.")
+    buttons = page_head("Users", "Console and API users. Role changes apply immediately.")
 
     listing: Listing
 
@@ -36,7 +36,7 @@ async def users(view: View) -> None:
                 "New password",
                 password=True,
                 complete="new-password",
-                hint="Empty: it stays. A new one logs the user out.",
+                hint="Leave empty to keep it. A new password logs the user out.",
             )
 
         async def submit() -> None:
@@ -64,7 +64,7 @@ async def users(view: View) -> None:
         confirm_removal(
             view,
             f"Remove {row['name']}?",
-            "The user is logged out, and its tokens are not valid any more.",
+            "The user is logged out and their tokens are revoked.",
             f"/users/{encode_name(row['name'])}",
             listing.refresh,
         )
@@ -74,17 +74,17 @@ async def users(view: View) -> None:
     listing = Listing(
         view,
         "users",
-        whole(view, "/users", "name"),
+        unpaged(view, "/users", "name"),
         (
             Column(
                 "Name",
                 lambda row: Cell(row["name"], note="you" if row["name"] == view.session.user else None),
             ),
             Column("Role", lambda row: row["role"].capitalize()),
-            Column("Since", lambda row: moment(row["created_at_ms"])),
+            Column("Created", lambda row: moment(row["created_at_ms"])),
         ),
         (Action("Change", change), Action("Remove", remove, danger=True)),
-        empty="There is nobody.",
+        empty="No users.",
         search=None,
     )
     await listing.refresh()

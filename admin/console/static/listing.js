@@ -1,5 +1,5 @@
-// A table of objects: each cell a text, perhaps a link or with a tone; each row what can be done with it.
-// On narrow screens console.css lays each row out as a card, by the labels that stand in data-label.
+// A table of text, link and chip cells, with action buttons on each row.
+// On narrow screens console.css lays each row out as a card, labelled by data-label.
 export default {
   props: { caption: String, columns: Array, rows: Array, state: Number, actions: Object, empty: String, sorted: String, descending: Boolean },
   emits: ["act", "sort"],

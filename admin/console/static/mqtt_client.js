@@ -1,5 +1,5 @@
-// An MQTT client on MQTT.js: connect, subscribe, publish, and see what comes. All of it stays in the browser.
-const LONGEST = 200; // messages that are kept on the page
+// An MQTT test client built on MQTT.js. It runs entirely in the browser.
+const MAX_MESSAGES = 200; // older messages are removed from the page
 
 export default {
   props: { gateways: Array },
@@ -20,7 +20,7 @@ export default {
           <q-input v-model="password" label="Password" type="password" outlined dense stack-label :disable="isOpen" autocomplete="new-password" />
         </div>
         <div class="split">
-          <q-input v-model.number="expiry" label="Session kept, in seconds" type="number" min="0" outlined dense stack-label :disable="isOpen" />
+          <q-input v-model.number="expiry" label="Session expiry (seconds)" type="number" min="0" outlined dense stack-label :disable="isOpen" />
           <q-checkbox v-model="clean" label="Clean start" :disable="isOpen" />
         </div>
         <p v-if="problem" class="problem" role="alert">{{ problem }}</p>
@@ -51,7 +51,7 @@ export default {
           <q-input v-model="payload" label="Payload" type="textarea" rows="2" outlined dense stack-label class="mono" spellcheck="false" />
           <div class="buttons">
             <q-btn type="submit" label="Publish" unelevated no-caps color="primary" text-color="on-accent" :disable="!isConnected" />
-            <q-checkbox v-model="retain" label="Retain it" dense />
+            <q-checkbox v-model="retain" label="Retain" dense />
           </div>
         </form>
       </div>
@@ -64,7 +64,7 @@ export default {
               <small>{{ one.time }}, QoS {{ one.qos }}{{ one.retain ? ", retained" : "" }}</small></div>
             <pre>{{ one.payload }}</pre>
           </li>
-          <li v-if="!messages.length" class="soft">Nothing yet.</li>
+          <li v-if="!messages.length" class="soft">No messages yet.</li>
         </ol>
       </section>
     </div>`,
@@ -82,7 +82,7 @@ export default {
   },
   methods: {
     address(one) {
-      // A gateway that listens on all addresses is where the console is, as far as this browser knows.
+      // For a wildcard listen address, assume the console's host.
       const at = one.address.replace(/^(0\.0\.0\.0|\[::\]|\*)(?=:)/, location.hostname);
       return `${one.scheme}://${at}/mqtt`;
     },
@@ -97,22 +97,22 @@ export default {
       if (this.password) options.password = this.password;
       if (this.version === 5 && this.expiry) options.properties = { sessionExpiryInterval: Number(this.expiry) };
       let client;
-      try { client = mqtt.connect(this.url, options); } catch (error) { this.problem = this.said(error); return; }
+      try { client = mqtt.connect(this.url, options); } catch (error) { this.problem = this.errorText(error); return; }
       this.client = client;
       this.isOpen = true;
       this.show("Connecting", "chip-warn");
       client.on("connect", () => { this.isConnected = true; this.show("Connected", "chip-good"); });
       client.on("message", (topic, payload, packet) => this.note("in", topic, payload.toString(), packet.qos, packet.retain));
       client.on("disconnect", (packet) => { this.problem = `The gateway ended the connection (reason ${packet.reasonCode}).`; });
-      client.on("error", (error) => { this.problem = this.said(error); client.end(true); });
+      client.on("error", (error) => { this.problem = this.errorText(error); client.end(true); });
       client.on("close", () => {
         if (this.client !== client) return;
-        if (!this.isConnected && !this.problem) this.problem = "No gateway answers at this address.";
+        if (!this.isConnected && !this.problem) this.problem = "Cannot connect to a gateway at this address.";
         this.isOpen = this.isConnected = false;
         this.subscriptions = [];
         this.show("Not connected", "");
       });
-      try { client.connect(); } catch (error) { this.problem = this.said(error); this.isOpen = false; this.show("Not connected", ""); }
+      try { client.connect(); } catch (error) { this.problem = this.errorText(error); this.isOpen = false; this.show("Not connected", ""); }
     },
     disconnect() {
       this.client.end();
@@ -121,10 +121,10 @@ export default {
       const filter = this.filter;
       try {
         const [granted] = await this.client.subscribeAsync(filter, { qos: this.filterQos });
-        if (granted.qos >= 128) throw new Error(`the gateway refused it (reason ${granted.qos})`);
+        if (granted.qos >= 128) throw new Error(`the gateway rejected it (reason ${granted.qos})`);
         this.subscriptions = [...this.subscriptions.filter((one) => one.filter !== filter), { filter, qos: granted.qos }];
         this.problem = "";
-      } catch (error) { this.problem = `Not subscribed: ${this.said(error)}`; }
+      } catch (error) { this.problem = `Subscribe failed: ${this.errorText(error)}`; }
     },
     async unsubscribe(one) {
       await this.client.unsubscribeAsync(one.filter);
@@ -136,17 +136,17 @@ export default {
         await this.client.publishAsync(topic, payload, { qos, retain });
         this.note("out", topic, payload, qos, retain);
         this.problem = "";
-      } catch (error) { this.problem = `Not published: ${this.said(error)}`; }
+      } catch (error) { this.problem = `Publish failed: ${this.errorText(error)}`; }
     },
     note(way, topic, payload, qos, retain) {
       this.messages.unshift({ number: ++this.count, way, topic, payload, qos, retain, time: new Date().toLocaleTimeString() });
-      if (this.messages.length > LONGEST) this.messages.pop();
+      if (this.messages.length > MAX_MESSAGES) this.messages.pop();
     },
     show(state, tone) {
       this.state = state;
       this.tone = tone;
     },
-    said(error) {
+    errorText(error) {
       return error?.message || String(error);
     },
   },

@@ -1,4 +1,4 @@
-"""A cluster in the test's process: real owners and views, with the gateways and Kafka played between them."""
+"""An in-process cluster: real session owners and views, with fake gateways and Kafka."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from admin.clients.administered import AdministeredClients
-from admin.clients.errors import NobodyAnswersError
-from admin.clients.following import UP, Standing
+from admin.clients.errors import ClusterTimeoutError
+from admin.clients.following import UP, ViewStatus
+from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.retained import Place
-from admin.clients.sessions import ApplicationPlace
+from admin.clients.sessions import ApplicationProgress
 from admin.clients.view import ClusterView
-from admin.clients.waiting import ApplicationMessages, DeviceMessages
 from contracts import command_answer, publish_record, retained_record, session_record, subscription_record
 from contracts.command_answer import DONE, CommandAnswer
 from contracts.publish_record import PublishRecord
@@ -37,58 +37,58 @@ BOOT = "b"
 
 @dataclass
 class Always:
-    """What a test says of the view."""
+    """A follower whose status the test sets."""
 
     view: ClusterView
-    now: Standing = Standing(UP)  # noqa: RUF009  # it is frozen
+    now: ViewStatus = ViewStatus(UP)  # noqa: RUF009  # it is frozen
 
-    def standing(self) -> Standing:
+    def status(self) -> ViewStatus:
         return self.now
 
-    def wait_for(self, is_so: Callable[[], bool], _seconds: float) -> bool:
+    def wait_for(self, predicate: Callable[[], bool], _seconds: float) -> bool:
         with self.view.lock:
-            return is_so()
+            return predicate()
 
 
 @dataclass
 class PlayedCluster:
-    """Owner, gateways and logs, without a process of theirs."""
+    """A session owner with fake gateways and logs."""
 
     view: ClusterView = field(default_factory=ClusterView)
     owner: Ownership = field(default_factory=Ownership)
     commands: list[tuple[str, str]] = field(default_factory=list)
     disconnects: list[int] = field(default_factory=list)
-    """Reason codes of what gateways were told to end."""
+    """The reason codes of requested disconnects."""
     messages: list[PublishRecord] = field(default_factory=list)
     """Published by the API."""
     is_silent: bool = False
-    """Whether nobody answers."""
+    """Whether commands time out."""
     moved: int = 0
-    """How many commands come while the client is on its way."""
+    """The number of commands that find the client reconnecting."""
     device: DeviceMessages = DeviceMessages(12, 1, 4)  # noqa: RUF009  # it is frozen
     _offsets: itertools.count[int] = field(default_factory=lambda: itertools.count(1))
     _payloads: dict[int, PublishRecord] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.follows = Always(self.view)
-        self.view.follows = self.follows
+        self.follower = Always(self.view)
+        self.view.follower = self.follower
 
     @property
     def services(self) -> AdministeredClients:
-        """What the API works with."""
+        """The client administration for the API."""
         return AdministeredClients(self.view, self, self, self, self)
 
     # clients
 
     def connect(self, client_id: str, node: str = "gw1", expiry: int = 0, **fields: object) -> None:
-        """A client is let in."""
+        """Connect a client."""
         asked = ConnectRequested(
             node, BOOT, f"{client_id}-{next(self._offsets)}", True, expiry, 5, DEVICE, 1_764_410_000_000
         )
         self._apply(client_id, replace(asked, **fields))  # type: ignore[arg-type] # a test says it
 
     def leave(self, client_id: str) -> None:
-        """A client goes."""
+        """Disconnect a client."""
         session = self.owner.session(client_id)
         assert session is not None
         at_ms = session.connected_at_ms + 1_000
@@ -111,9 +111,9 @@ class PlayedCluster:
                 time.time_ns() // 1_000_000,
             )  # fmt: skip
 
-    # admin.clients.commands.Commanding
+    # admin.clients.commands.CommandSender
 
-    def give(
+    def send(
         self,
         client_id: str,
         action: str,
@@ -122,7 +122,7 @@ class PlayedCluster:
     ) -> CommandAnswer:
         self.commands.append((action, client_id))
         if self.is_silent:
-            raise NobodyAnswersError("no gateway has answered within 0 s: see that gateways run")
+            raise ClusterTimeoutError("no gateway has answered within 0 s: see that gateways run")
         if self.moved:
             self.moved -= 1
             return CommandAnswer("k", command_answer.MOVED)
@@ -134,7 +134,7 @@ class PlayedCluster:
     def newest_publishes(self) -> tuple[int, ...]:
         return (41, 42)
 
-    # admin.clients.publishing.Publishing
+    # admin.clients.publishing.MessagePublisher
 
     def publish(self, record: PublishRecord) -> int:
         self.messages.append(record)
@@ -142,7 +142,7 @@ class PlayedCluster:
             self.retain(record)
         return 1_764_410_000_000
 
-    # admin.clients.payloads.Reading
+    # admin.clients.payloads.PayloadReader
 
     def read(self, topic: str, place: Place) -> PublishRecord:
         record = self._payloads[place.offset]
@@ -150,12 +150,12 @@ class PlayedCluster:
         headers = publish_record.encode_headers(record)
         return publish_record.decode(topic.encode(), record.payload, headers)
 
-    # admin.clients.waiting.Looking
+    # admin.clients.queued.QueueCounter
 
     def of_device(self, _client_id: str) -> DeviceMessages:
         return self.device
 
-    def of_application(self, client_id: str, place: ApplicationPlace | None) -> ApplicationMessages:
+    def of_application(self, client_id: str, place: ApplicationProgress | None) -> ApplicationMessages:
         return ApplicationMessages(f"tbmq.msg.app.{client_id}", 100 - (place.floor if place else 0))
 
     # steps
@@ -185,7 +185,7 @@ class PlayedCluster:
         return []
 
     def _change(self, wanted: ChangeWanted) -> CommandAnswer:
-        """What the gateway of a connection does."""
+        """Act as the connection's gateway."""
         for one in wanted.subscriptions:
             self._subscribed(wanted.client_id, "gw1", one, NODE_KIND)
         reasons = [one.qos for one in wanted.subscriptions]

@@ -1,4 +1,4 @@
-"""The API on a database of its own, called as a client calls it."""
+"""HTTP clients for an API with its own database."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LogIn = Callable[[Role], TestClient]
 
 @pytest.fixture
 def cluster() -> PlayedCluster:
-    """Nobody is there yet."""
+    """Without users."""
     return PlayedCluster()
 
 
@@ -38,7 +38,7 @@ def services(tmp_path: Path, cluster: PlayedCluster) -> Iterator[Services]:
 
 @pytest.fixture
 def played(services: Services, tmp_path: Path) -> Iterator[PlayedParts]:
-    """A cluster whose parts say what the test wants; the API knows it."""
+    """A fake cluster attached to the API."""
     played = PlayedParts(SinkUrls(statistics=f"sqlite:///{tmp_path}/statistics.db"))
     services.cluster = played.cluster
     yield played
@@ -53,7 +53,7 @@ def nobody(services: Services) -> TestClient:
 
 @pytest.fixture
 def log_in(services: Services) -> LogIn:
-    """Logs in as a user with some role, whose name is the role's, in a browser."""
+    """Logs in with a cookie, as a user named after the role."""
     services.users.add("first", PASSWORD)
 
     def log_in(role: Role) -> TestClient:

@@ -39,7 +39,7 @@ def test_from_first_to_last(admin: TestClient, services: Services) -> None:
     assert admin.delete("/authentication/providers/jwt").status_code == 404
 
 
-def test_what_settings_there_are(admin: TestClient) -> None:
+def test_settings_schema(admin: TestClient) -> None:
     schema = admin.get("/authentication/providers/jwt").json()["settings_schema"]["properties"]
     assert schema["secret"]["x-secret"]
     assert schema["leeway"]["default"] == 0
@@ -49,7 +49,7 @@ def test_what_settings_there_are(admin: TestClient) -> None:
     assert admin.get("/authentication/providers/basic").json()["needs_database"]
 
 
-def test_what_cannot_be_is_told_before_it_is_stored(admin: TestClient, services: Services) -> None:
+def test_invalid_settings_are_not_stored(admin: TestClient, services: Services) -> None:
     for given, says in (
         ({"secret": "hush"}, "too short"),
         ({"jwks_url": "http://far.example"}, "TLS"),

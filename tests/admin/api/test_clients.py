@@ -1,4 +1,4 @@
-"""Clients by the API: lists, one as a whole, and what is done to it."""
+"""The API for client sessions and subscriptions."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from fastapi.testclient import TestClient
 
 from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
-from admin.clients.following import LOADING, UNREACHABLE, Standing
-from admin.clients.waiting import DeviceMessages
+from admin.clients.following import LOADING, UNREACHABLE, ViewStatus
+from admin.clients.queued import DeviceMessages
 from contracts.session_event import APPLICATION, NEVER, Subscription
 from contracts.will_record import Will
 from tests.admin.api.cluster import PlayedCluster
@@ -56,14 +56,14 @@ FOUND: list[tuple[dict[str, Any], list[str]]] = [
 
 
 @pytest.mark.usefixtures("some")
-def test_who_is_found(admin: TestClient) -> None:
+def test_search_and_filters(admin: TestClient) -> None:
     for asked, found in FOUND:
         answer = admin.get("/clients", params=asked)
         assert ids(answer) == found, asked
         assert answer.json()["total"] == (4 if {"limit", "offset"} & asked.keys() else len(found)), asked
 
 
-def test_what_cannot_be_asked(admin: TestClient) -> None:
+def test_invalid_queries(admin: TestClient) -> None:
     for asked in ({"sort": "colour"}, {"limit": 0}, {"offset": -1}, {"client_type": "X"}):
         answer = admin.get("/clients", params=asked)
         assert answer.status_code == 422
@@ -71,7 +71,7 @@ def test_what_cannot_be_asked(admin: TestClient) -> None:
 
 
 @pytest.mark.usefixtures("some")
-def test_the_list_tells_what_the_records_do(admin: TestClient) -> None:
+def test_the_list_reflects_session_records(admin: TestClient) -> None:
     [shown] = admin.get("/clients", params={"search": "dev-2"}).json()["items"]
     assert shown == {
         "client_id": "Dev-2", "user_name": "ann", "state": "connected", "is_connected": True, "node": "gw2",
@@ -81,7 +81,7 @@ def test_the_list_tells_what_the_records_do(admin: TestClient) -> None:
     }  # fmt: skip
 
 
-def test_one_as_a_whole(admin: TestClient, some: PlayedCluster) -> None:
+def test_client_details(admin: TestClient, some: PlayedCluster) -> None:
     shown = admin.get("/client", params={"client_id": "Dev-2"}).json()
     assert [one["filter"] for one in shown["subscriptions"]] == ["$share/g/b/#", "a/+"]
     assert shown["messages"] is None
@@ -89,7 +89,7 @@ def test_one_as_a_whole(admin: TestClient, some: PlayedCluster) -> None:
     away = admin.get("/client", params={"client_id": "dev-3"}).json()
     assert (away["state"], away["expires_at_ms"]) == ("offline", away["disconnected_at_ms"] + 60_000)
     assert away["messages"] == {"kind": "device", "stored": 12, "released": 1, "behind": 4, "detail": ""}
-    assert "12 messages wait for it in the store until it comes back" in away["explanation"]
+    assert "12 messages are queued in the store until it reconnects" in away["explanation"]
     application = admin.get("/client", params={"client_id": "app1"}).json()
     assert application["messages"]["lag"] == 100
     assert application["expiry_seconds"] is None
@@ -99,7 +99,7 @@ def test_one_as_a_whole(admin: TestClient, some: PlayedCluster) -> None:
     assert (missing.status_code, missing.headers["content-type"]) == (404, MEDIA_TYPE)
 
 
-def test_a_will_without_what_is_in_it(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_a_will_hides_its_payload(admin: TestClient, cluster: PlayedCluster) -> None:
     will = Will("t", b"secret", (("qos", b"1"), ("retain", b"1"), ("user-property:x", b"y")), 5)
     cluster.connect("c", expiry=60, will=will)
     shown = admin.get("/client", params={"client_id": "c"})
@@ -156,7 +156,7 @@ WRONG: list[tuple[dict[str, Any], int, str]] = [
 
 
 @pytest.mark.usefixtures("some")
-def test_what_cannot_be_subscribed(admin: TestClient) -> None:
+def test_invalid_subscriptions(admin: TestClient) -> None:
     for given, status, says in WRONG:
         answer = admin.put("/client/subscriptions", params={"client_id": "dev-3"}, json=given)
         assert (answer.status_code, answer.headers["content-type"]) == (status, MEDIA_TYPE)
@@ -210,7 +210,7 @@ def test_all_subscriptions(admin: TestClient, some: PlayedCluster) -> None:
     assert admin.get("/subscriptions", params={"topic": "a/+"}).status_code == 422
 
 
-def test_a_client_that_comes_and_goes_is_asked_again(admin: TestClient, some: PlayedCluster) -> None:
+def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: PlayedCluster) -> None:
     some.moved = 2
     given = {"filter": "a"}
     answer = admin.put("/client/subscriptions", params={"client_id": "dev-1"}, json=given)
@@ -218,7 +218,7 @@ def test_a_client_that_comes_and_goes_is_asked_again(admin: TestClient, some: Pl
     assert len(some.commands) == 3
 
 
-def test_nobody_answers(admin: TestClient, some: PlayedCluster) -> None:
+def test_command_timeout(admin: TestClient, some: PlayedCluster) -> None:
     some.is_silent = True
     answer = admin.post("/client/disconnect", params={"client_id": "dev-1"})
     assert answer.status_code == 504
@@ -231,9 +231,9 @@ LOOKS = [
 ]  # fmt: skip
 
 
-def test_what_is_not_known_is_not_told(admin: TestClient, some: PlayedCluster) -> None:
+def test_a_view_that_is_not_ready(admin: TestClient, some: PlayedCluster) -> None:
     for state in (LOADING, UNREACHABLE):
-        some.follows.now = Standing(state, "Kafka at k:9092 has not answered for 9 s", 7, 3)
+        some.follower.now = ViewStatus(state, "Kafka at k:9092 has not answered for 9 s", 7, 3)
         for path, params in LOOKS:
             answer = admin.get(path, params=params)
             assert (answer.status_code, answer.headers["retry-after"]) == (503, "1")
@@ -254,7 +254,7 @@ def test_without_a_cluster_it_says_what_to_set(admin: TestClient, services: Serv
 
 
 def test_the_view_counts(admin: TestClient, some: PlayedCluster) -> None:
-    some.follows.now = replace(some.follows.now, loaded_in_ms=12)
+    some.follower.now = replace(some.follower.now, loaded_in_ms=12)
     shown = admin.get("/view").json()
     assert (shown["sessions"], shown["connected"], shown["subscriptions"]) == (4, 3, 2)
     assert (shown["state"], shown["loaded_in_ms"]) == ("up", 12)

@@ -29,7 +29,7 @@ ROUTES = [
 
 
 @pytest.mark.parametrize("route", [*ROUTES, "/statistics?counter=publishes", "/statistics/counters"])
-def test_without_kafka_it_is_told_what_to_set(admin: TestClient, route: str) -> None:
+def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str) -> None:
     answer = admin.get(route)
     assert answer.status_code == 503
     assert answer.headers["content-type"] == MEDIA_TYPE
@@ -52,9 +52,7 @@ def test_the_overview_outlives_kafka(admin: TestClient, played: PlayedParts) -> 
     assert shown["warnings"] == ["No Kafka answers at played:1: check the address and that it runs."]
 
 
-def test_kafka_is_there_when_it_answers_whatever_was_told_before(
-    admin: TestClient, played: PlayedParts
-) -> None:
+def test_a_successful_query_clears_the_kafka_warning(admin: TestClient, played: PlayedParts) -> None:
     played.states.say(GATEWAY, ROUTER)
     played.states.trouble = GONE
     assert admin.get("/overview").json()["warnings"] == []
@@ -163,7 +161,7 @@ def test_kafka_topics(admin: TestClient, played: PlayedParts) -> None:
     missing = by_name["tbmq.msg.downlink.basic.gw2"]
     assert (missing["partitions"], missing["role"]) == (0, "node")
     assert missing["differences"] == [{"setting": "topic", "wanted": "exists", "found": "missing"}]
-    # How many partitions there are was chosen; those that go together must have as many.
+    # Any partition count is accepted, but co-partitioned topics must agree.
     assert by_name["tbmq.msg.delayed"]["differences"] == []
     assert everything["total"] == len(by_name)
     paged = admin.get("/kafka/topics", params={"offset": 3, "limit": 2}).json()
@@ -197,7 +195,7 @@ def test_readers(admin: TestClient, played: PlayedParts) -> None:
 def test_a_sink_whose_database_does_not_answer(admin: TestClient, played: PlayedParts) -> None:
     played.cluster.sinks._urls = SinkUrls(messages="sqlite:////nowhere/at-all.db")
     [sink] = admin.get("/kafka/groups", params={"search": "sink"}).json()["items"]
-    assert (sink["state"], sink["lag"]) == ("its database does not answer", None)
+    assert (sink["state"], sink["lag"]) == ("database unavailable", None)
 
 
 def test_statistics(admin: TestClient, played: PlayedParts) -> None:
@@ -234,7 +232,7 @@ def test_statistics(admin: TestClient, played: PlayedParts) -> None:
         ("counter=a&from=x", "from"),
     ],
 )
-def test_statistics_that_cannot_be(admin: TestClient, played: PlayedParts, query: str, says: str) -> None:
+def test_invalid_statistics_queries(admin: TestClient, played: PlayedParts, query: str, says: str) -> None:
     played.states.say(GATEWAY)
     answer = admin.get(f"/statistics?{query}")
     assert answer.status_code == 422

@@ -17,7 +17,7 @@ SENSORS = {
 }  # fmt: skip
 
 
-def test_from_first_to_last(admin: TestClient, services: Services) -> None:
+def test_lifecycle(admin: TestClient, services: Services) -> None:
     made = admin.post("/credentials", json=SENSORS)
     assert made.status_code == 201
     assert "hunter2" not in made.text
@@ -70,14 +70,14 @@ def test_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
         ([], 422, ""),
     ],
 )
-def test_what_cannot_be(admin: TestClient, given: Any, status: int, says: str) -> None:
+def test_invalid_requests(admin: TestClient, given: Any, status: int, says: str) -> None:
     answer = admin.post("/credentials", json=given)
     assert answer.status_code == status
     assert says in answer.json()["detail"]
     assert admin.get("/credentials").json()["total"] == 0
 
 
-def test_a_name_that_is_there(admin: TestClient) -> None:
+def test_duplicate_name(admin: TestClient) -> None:
     admin.post("/credentials", json=SENSORS)
     assert admin.post("/credentials", json=SENSORS).status_code == 409
     assert admin.put("/credentials/other", json=SENSORS).status_code == 422
@@ -98,7 +98,7 @@ def test_pages_and_search(admin: TestClient) -> None:
     assert admin.get("/credentials", params={"limit": 0}).status_code == 422
 
 
-def test_may_this_client_do_that(admin: TestClient) -> None:
+def test_authorization_test(admin: TestClient) -> None:
     admin.post("/credentials", json=SENSORS)
     asked = {"credentials": "sensors", "client_id": "c1", "action": "publish"}
     rule = "sensors/${clientid}/.*"

@@ -1,4 +1,4 @@
-"""Retained messages, and messages that are published, by the API."""
+"""The API for publishing and retained messages."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ FULL = MessageProperties(
 
 @pytest.fixture
 def some(cluster: PlayedCluster) -> PlayedCluster:
-    """Some of all kinds."""
+    """Retained messages with various payloads."""
     for topic, payload in (("a/1", b'{"x": 1}'), ("a/2", b"\xff\0"), ("b/ü ?", b"NaN"), ("$s/a", b"t" * 100)):
         cluster.retain(PublishRecord(topic, payload, "dev", "gw1", 1, retain=True))
     return cluster
@@ -45,7 +45,7 @@ SOUGHT: list[tuple[dict[str, Any], list[str]]] = [
 
 
 @pytest.mark.usefixtures("some")
-def test_what_is_found(admin: TestClient) -> None:
+def test_search_and_filters(admin: TestClient) -> None:
     for asked, found in SOUGHT:
         answer = admin.get("/retained", params=asked).json()
         assert [one["topic"] for one in answer["items"]] == found, asked
@@ -57,7 +57,7 @@ def test_what_is_found(admin: TestClient) -> None:
 
 
 @pytest.mark.usefixtures("some")
-def test_a_payload_in_all_ways(admin: TestClient) -> None:
+def test_payload_representations(admin: TestClient) -> None:
     shown = admin.get("/retained/message", params={"topic": "a/1"}).json()
     text = '{"x": 1}'
     assert shown["payload"] == {
@@ -80,7 +80,7 @@ def test_properties_come_whole(admin: TestClient, cluster: PlayedCluster) -> Non
     assert shown["expires_at_ms"] is not None
 
 
-def test_what_has_expired_is_not_there(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_expired_messages_are_hidden(admin: TestClient, cluster: PlayedCluster) -> None:
     short = MessageProperties(message_expiry=0, published_at_ms=5)
     cluster.retain(PublishRecord("t", b"1", retain=True, properties=short))
     assert admin.get("/retained").json() == {"total": 0, "items": []}
@@ -111,7 +111,7 @@ def test_publish(admin: TestClient, cluster: PlayedCluster) -> None:
     assert cluster.messages == [expected]
     admin.post("/messages", json={"topic": "a", "payload": "ü", "properties": {"message_expiry": 5}})
     assert cluster.messages[-1].payload == "ü".encode()
-    assert cluster.messages[-1].properties.published_at_ms is not None  # else its expiry counts from nowhere
+    assert cluster.messages[-1].properties.published_at_ms is not None  # the expiry interval starts here
     later = admin.post("/messages", json={"topic": "$delayed/60/a"}).json()
     assert (later["topic"], later["is_published"]) == ("a", False)
 
@@ -119,8 +119,8 @@ def test_publish(admin: TestClient, cluster: PlayedCluster) -> None:
 WRONG: list[tuple[dict[str, Any], str]] = [
     ({"topic": ""}, "empty"),
     ({"topic": "a/+"}, "wildcard"),
-    ({"topic": "$SYS/a"}, "nobody may publish"),
-    ({"topic": "$exclusive/a"}, "nobody may publish"),
+    ({"topic": "$SYS/a"}, "is reserved"),
+    ({"topic": "$exclusive/a"}, "is reserved"),
     ({"topic": "$delayed/x/a"}, "seconds"),
     ({"topic": "$delayed/1/$SYS/a"}, "cannot target a reserved topic"),
     ({"topic": "a", "qos": 3}, "qos"),
@@ -135,7 +135,7 @@ WRONG: list[tuple[dict[str, Any], str]] = [
 ]
 
 
-def test_what_cannot_be_published(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_invalid_messages(admin: TestClient, cluster: PlayedCluster) -> None:
     for given, says in WRONG:
         answer = admin.post("/messages", json=given)
         assert (answer.status_code, answer.headers["content-type"]) == (422, MEDIA_TYPE), given
@@ -143,7 +143,7 @@ def test_what_cannot_be_published(admin: TestClient, cluster: PlayedCluster) -> 
     assert cluster.messages == []
 
 
-def test_what_is_too_large(
+def test_oversized_messages(
     admin: TestClient, cluster: PlayedCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     publisher = Publisher("127.0.0.1:1", KafkaTopics(), Writer("127.0.0.1:1"))

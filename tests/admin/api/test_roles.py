@@ -1,4 +1,4 @@
-"""What each role may do, on each route that there is."""
+"""Each role's access to every route."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from identity.roles import Role
 from tests.admin.api.conftest import LogIn
 
 OPEN = {("POST", "/session"), ("GET", "/session/first-run")}
-"""For whoever comes."""
+"""Routes that need no login."""
 EVERYBODYS = {
     ("DELETE", "/session"), ("PUT", "/password"), ("POST", "/tokens"), ("DELETE", "/tokens/{user}/{name}"),
     ("POST", "/authorization-test"), ("POST", "/route-test"),
 }  # fmt: skip
-"""Not reading, and yet a viewer's."""
+"""Routes other than GET that a viewer may call."""
 ADMINISTRATORS = {
     ("GET", "/users"), ("POST", "/users"), ("PATCH", "/users/{name}"), ("DELETE", "/users/{name}"),
     ("PUT", "/authentication/order"), ("DELETE", "/authentication/order"),
@@ -49,7 +49,7 @@ def test_each_role_on_each_route(role: Role, log_in: LogIn, services: Services) 
     for method, path in routes(services):
         if (method, path) in OPEN or (method, path) == ("DELETE", "/session"):
             continue
-        # Without a body: what is let in fails at that, or at a name that is not there.
+        # An authorized request fails on its missing body or an unknown name instead.
         answer = browser.request(
             method, path.replace("{name}", "nobody").replace("{user}", role).replace("{node}", "gw1")
         )
@@ -63,7 +63,7 @@ def test_each_role_on_each_route(role: Role, log_in: LogIn, services: Services) 
     assert seen > 30
 
 
-def test_nobody_gets_in_anywhere(nobody: TestClient, services: Services) -> None:
+def test_routes_require_authentication(nobody: TestClient, services: Services) -> None:
     for method, path in routes(services):
         if (method, path) not in OPEN:
             assert nobody.request(method, path).status_code == 401, (method, path)

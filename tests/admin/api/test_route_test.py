@@ -56,7 +56,9 @@ def test_a_table_of_receivers(admin: TestClient, cluster: PlayedCluster, played:
         ({}, "topic"),
     ],
 )
-def test_what_cannot_be(admin: TestClient, played: PlayedParts, given: dict[str, object], says: str) -> None:
+def test_invalid_requests(
+    admin: TestClient, played: PlayedParts, given: dict[str, object], says: str
+) -> None:
     played.states.say(GATEWAY)
     answer = admin.post("/route-test", json=given)
     assert answer.status_code == 422

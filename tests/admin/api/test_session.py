@@ -1,4 +1,4 @@
-"""Who is let in to the API, and that nobody is made to send what it does not mean."""
+"""API authentication and CSRF protection."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_the_cookie_is_the_browsers_alone(log_in: LogIn) -> None:
     assert PASSWORD not in answer.text
 
 
-def test_what_another_site_makes_a_browser_send_is_refused(log_in: LogIn) -> None:
+def test_csrf_is_rejected(log_in: LogIn) -> None:
     browser = log_in(Role.OPERATOR)
     block = {"subject": "client-id", "value": "c"}
     right = browser.headers.pop(CSRF_HEADER)
@@ -59,7 +59,7 @@ def test_a_programs_token(log_in: LogIn, services: Services) -> None:
         create_app(services), base_url=f"http://x{PREFIX}", headers={"Authorization": f"Bearer {token}"}
     )
     assert program.post("/blocked", json={"subject": "client-id", "value": "c"}).status_code == 201
-    # It is for a program's work, and cannot make itself a longer life.
+    # A token must not be able to extend its own access.
     assert program.post("/tokens", json={"name": "another"}).status_code == 403
     assert program.put("/password", json={"old": PASSWORD, "new": "another-password"}).status_code == 403
     assert browser.delete("/tokens/operator/script").status_code == 204
@@ -98,7 +98,7 @@ def test_a_problem_never_shows_what_was_sent(log_in: LogIn) -> None:
     assert "hunter2" not in answer.text
 
 
-def test_the_first_run_is_told(nobody: TestClient, services: Services) -> None:
+def test_first_run(nobody: TestClient, services: Services) -> None:
     assert nobody.get("/session/first-run").json() == {"needs_user": True}
     services.users.add("first", PASSWORD)
     assert nobody.get("/session/first-run").json() == {"needs_user": False}

@@ -1,7 +1,8 @@
-"""What APPLICATIONs share, by the API."""
+"""The API for shared-subscription topics."""
 
 from __future__ import annotations
 
+import pytest
 from fastapi.testclient import TestClient
 
 from admin.api.services import Services
@@ -12,7 +13,7 @@ from tests.admin.cluster.house import PlayedParts
 TOPIC = "tbmq.msg.app.shared.a.slw"
 
 
-def test_from_first_to_last(admin: TestClient, played: PlayedParts, services: Services) -> None:
+def test_lifecycle(admin: TestClient, played: PlayedParts, services: Services) -> None:
     made = admin.post("/shared-subscriptions", json={"filter": "a/+", "partitions": 3})
     assert made.status_code == 201
     assert made.json() == {"filter": "a/+", "partitions": 3, "kafka_topic": TOPIC, "difference": ""}
@@ -29,9 +30,8 @@ def test_from_first_to_last(admin: TestClient, played: PlayedParts, services: Se
     assert admin.delete("/shared-subscriptions", params={"filter": "a/+"}).status_code == 404
 
 
-def test_kafka_and_the_database_are_brought_into_agreement(
-    admin: TestClient, played: PlayedParts, services: Services
-) -> None:
+@pytest.mark.parametrize("route", ["reconcile", "mend"])
+def test_reconcile(admin: TestClient, played: PlayedParts, services: Services, route: str) -> None:
     services.shared.put(SharedSubscription("b/#", 2))
     played.kafka.add(KafkaTopic(TOPIC, 5), KafkaTopic("tbmq.msg.app.shared.id-" + "0" * 32, 1))
     differing = admin.get("/shared-subscriptions").json()["items"]
@@ -39,14 +39,14 @@ def test_kafka_and_the_database_are_brought_into_agreement(
         "a/+": "not in the database", "b/#": "no Kafka topic", None: "not in the database",
     }  # fmt: skip
     assert admin.get("/shared-subscriptions", params={"search": "B/"}).json()["total"] == 1
-    mended = admin.post("/shared-subscriptions/mend").json()
-    assert mended == {
+    result = admin.post(f"/shared-subscriptions/{route}").json()
+    assert result == {
         "made": ["b/#"], "stored": ["a/+"], "unknown": ["tbmq.msg.app.shared.id-" + "0" * 32],
     }  # fmt: skip
     assert {one.filter for one in services.shared.list()} == {"a/+", "b/#"}
 
 
-def test_what_cannot_be(admin: TestClient, played: PlayedParts) -> None:
+def test_invalid_requests(admin: TestClient, played: PlayedParts) -> None:
     for given, says in (
         ({"filter": "$share/g/a"}, "includes a share group"),
         ({"filter": "a/#/b"}, "last level"),

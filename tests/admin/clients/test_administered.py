@@ -1,4 +1,4 @@
-"""The administration's side of what goes over Kafka: what it reads, what it writes, and what it makes of silence."""
+"""Client administration over Kafka: reads, writes and timeouts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from confluent_kafka import Message, Producer, TopicPartition
 
 from admin.clients import administered, commands, following, publishing
 from admin.clients.administered import AdministeredClients, open_clients
-from admin.clients.errors import NobodyAnswersError, NotReadyError
+from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.clients.following import LOADING, UNREACHABLE, UP
 from admin.clients.view import follow_cluster
 from contracts import (
@@ -42,7 +42,7 @@ Take = Callable[[Message], None]
 
 
 class House:
-    """An open cluster, and who plays its gateways."""
+    """An open cluster with fake gateways."""
 
     def __init__(self, kafka: str, prefix: str) -> None:
         self.topics = topics = KafkaTopics(prefix)
@@ -64,8 +64,8 @@ class House:
             self.topics.sessions, session_record.session_key(client_id), session_record.encode(session)
         )
 
-    def sees(self, is_so: Callable[[], object]) -> bool:
-        return self.cluster.view.follows.wait_for(lambda: bool(is_so()), PATIENCE)
+    def sees(self, predicate: Callable[[], object]) -> bool:
+        return self.cluster.view.follower.wait_for(lambda: bool(predicate()), PATIENCE)
 
     def answer(self, answer: CommandAnswer) -> None:
         key, value = command_answer.encode_key(answer), command_answer.encode_value(answer)
@@ -73,7 +73,7 @@ class House:
 
     @contextmanager
     def reading(self, topic: str, take: Take) -> Iterator[None]:
-        """Somebody reads a topic meanwhile."""
+        """Consume a topic in the background."""
         over, count = threading.Event(), partition_count(self.kafka, topic)
 
         def read() -> None:
@@ -96,17 +96,17 @@ class House:
 
 @pytest.fixture
 def house(mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
-    """Up; with topics that nobody can create, as they are there."""
+    """A loaded view of existing topics."""
     monkeypatch.setattr(commands, "create_topics", lambda *_: None)
     made = House(mock_kafka, unique("house"))
     try:
-        assert made.sees(lambda: made.cluster.view.follows.standing().state == UP)
+        assert made.sees(lambda: made.cluster.view.follower.status().state == UP)
         yield made
     finally:
         made.cluster.close()
 
 
-def test_what_is_written_is_seen_and_poison_is_passed_over(house: House) -> None:
+def test_records_reach_the_view_and_malformed_ones_are_skipped(house: House) -> None:
     topics, view = house.topics, house.cluster.view
     for topic in (topics.sessions, topics.subscriptions, topics.retained):
         house.write(topic, b"\xff", b"poison")
@@ -124,7 +124,7 @@ def test_what_is_written_is_seen_and_poison_is_passed_over(house: House) -> None
 
 
 def test_a_command_is_answered_and_its_effect_awaited(house: House) -> None:
-    """Answers to others, and what is none, are passed over; a client on its way is asked for again."""
+    """Unrelated and malformed replies are skipped, and a command for a reconnecting client is retried."""
     house.put("id", SESSION)
     assert house.sees(lambda: house.cluster.view.sessions.get("id"))
     given: list[CommandGiven] = []
@@ -146,17 +146,17 @@ def test_a_command_is_answered_and_its_effect_awaited(house: House) -> None:
     assert house.cluster.view.sessions.connected == 0
 
 
-def test_nobody_answers(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(commands, "PATIENCE", 1.0)
-    with pytest.raises(NobodyAnswersError, match="may still take effect"):
-        house.cluster.commands.give("id", DISCONNECT)
+def test_command_timeout(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(commands, "TIMEOUT_SECONDS", 1.0)
+    with pytest.raises(ClusterTimeoutError, match="may still take effect"):
+        house.cluster.commands.send("id", DISCONNECT)
 
 
-def test_done_and_yet_not_seen(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A gateway that stands still has heard of it, and the connection is there."""
+def test_an_answered_command_without_effect_times_out(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A stalled gateway has the command but has not closed the connection."""
     house.put("id", SESSION)
     assert house.sees(lambda: house.cluster.view.sessions.get("id"))
-    monkeypatch.setattr(administered, "PATIENCE", 3.0)
+    monkeypatch.setattr(administered, "TIMEOUT_SECONDS", 3.0)
 
     def decide(message: Message) -> None:
         event = session_event.decode_event(message.value())
@@ -165,7 +165,7 @@ def test_done_and_yet_not_seen(house: House, monkeypatch: pytest.MonkeyPatch) ->
 
     with (
         house.reading(house.topics.session_requests, decide),
-        pytest.raises(NobodyAnswersError, match="has not ended yet"),
+        pytest.raises(ClusterTimeoutError, match="has not ended yet"),
     ):
         house.cluster.disconnect("id")
 
@@ -177,7 +177,7 @@ def test_floors_are_the_newest_publishes(house: House) -> None:
     assert house.cluster.commands.newest_publishes()[:2] == (-1, 1)
 
 
-def test_a_message_waits_for_its_timekeeper(house: House) -> None:
+def test_publishing_waits_for_the_scheduler(house: House) -> None:
     taken: list[tuple[int, PublishRecord, int]] = []
 
     def publish(message: Message) -> None:
@@ -196,28 +196,28 @@ def test_a_message_waits_for_its_timekeeper(house: House) -> None:
         later = house.cluster.publisher.publish(PublishRecord("$delayed/600/c", b"y"))
     partitions = partition_count(house.kafka, house.topics.delayed)
     assert taken[0] == (partition_of(b"a/b", partitions), wanted, due)
-    assert later - due >= 600_000  # and nobody waited for it
+    assert later - due >= 600_000  # returned without waiting
 
 
 def test_no_gateway_publishes(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(publishing, "PATIENCE", 1.0)
-    with pytest.raises(NobodyAnswersError, match="Kafka has the message"):
+    monkeypatch.setattr(publishing, "TIMEOUT_SECONDS", 1.0)
+    with pytest.raises(ClusterTimeoutError, match="Kafka has the message"):
         house.cluster.publisher.publish(PublishRecord("a", b"x"))
 
 
 def test_where_there_is_no_kafka(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is said so, and nothing is told; a thread tries on."""
-    view, follows = follow_cluster("127.0.0.1:1", KafkaTopics())
-    assert follows.standing().state == LOADING
-    with pytest.raises(NotReadyError, match="still being read"), view.reading():
+    """Reads fail with the cause while the thread keeps retrying."""
+    view, follower = follow_cluster("127.0.0.1:1", KafkaTopics())
+    assert follower.status().state == LOADING
+    with pytest.raises(NotReadyError, match="view is loading"), view.reading():
         pass
 
     def nobody(kafka: str, _topic: str) -> int:
         raise KafkaNotReadyError(f"Kafka at {kafka} does not answer")
 
     monkeypatch.setattr(following, "partition_count", nobody)
-    follows.start()
-    assert follows.wait_for(lambda: follows.standing().state == UNREACHABLE, PATIENCE)
+    follower.start()
+    assert follower.wait_for(lambda: follower.status().state == UNREACHABLE, PATIENCE)
     with pytest.raises(NotReadyError, match="does not answer"), view.reading():
         pass
-    follows.stop()
+    follower.stop()

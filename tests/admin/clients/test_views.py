@@ -1,4 +1,4 @@
-"""What a view makes of logs: the last word counts, and what is gone is gone."""
+"""Views of compacted logs: the latest record wins, and tombstones delete."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from admin.clients.names import SortedNames
 from admin.clients.retained import RetainedMessages, RetainedQuery
 from admin.clients.search import matcher
-from admin.clients.sessions import ApplicationPlace, ClientQuery, SessionsView
+from admin.clients.sessions import ApplicationProgress, ClientQuery, SessionsView
 from admin.clients.subscriptions import SubscriptionQuery, SubscriptionsView
 from contracts import retained_record, session_record, subscription_record
 from contracts.application_progress import Progress
@@ -56,12 +56,12 @@ def test_names_are_in_order_whatever_comes_and_goes() -> None:
         ("a*", "a\nb", True),
     ],
 )
-def test_what_is_sought(search: str, name: str, found: bool) -> None:
+def test_search(search: str, name: str, found: bool) -> None:
     assert matcher(search)(name) is found
 
 
-def test_a_pattern_takes_no_longer_for_what_is_made_for_it() -> None:
-    """Steps that multiply would not end; time is not asserted, the test's own limit is."""
+def test_patterns_do_not_backtrack_exponentially() -> None:
+    """Exponential backtracking would exceed the test's timeout."""
     assert not matcher("*a" * 30 + "b")("a" * 65_000)
 
 
@@ -78,7 +78,7 @@ def test_the_last_record_of_a_session_counts() -> None:
         OFFLINE,
         9,
         (),
-    )  # what nobody looks at is not kept
+    )  # unused fields are dropped
     view.take(session_record.session_key("id"), None)
     view.take(session_record.session_key("id"), None)
     assert (len(view), view.connected) == (0, 0)
@@ -113,7 +113,7 @@ def test_what_belongs_to_a_session() -> None:
     view.take(session_record.exchange_key("id", 3), session_record.encode(InboundExchange(3)))
     progress = Progress(7, acked=(9, 12, 20, 21))
     view.take(session_record.progress_key("id"), session_record.encode(progress))
-    assert view.place("id") == ApplicationPlace(7, 4)
+    assert view.place("id") == ApplicationProgress(7, 4)
     for connection in ("c0", "c1"):
         will = KeptWill(connection, Will(connection, b"1234"))
         headers = session_record.headers_of(will)
@@ -150,7 +150,7 @@ def test_a_clients_subscriptions() -> None:
     assert view.find(SubscriptionQuery(), 0, 10) == (0, [])
 
 
-def test_what_cannot_be_read_counts_as_gone() -> None:
+def test_a_malformed_record_deletes_its_subscription() -> None:
     view = SubscriptionsView()
     key = subscription_record.encode_key("id", "a")
     view.take(key, subscription_record.encode_value(SubscriptionRecord("id", "a", "gw1")))
@@ -181,7 +181,7 @@ def test_the_newest_publish_counts_wherever_its_record_stands() -> None:
     assert view.find(RetainedQuery(), 0, 10) == (0, [])
 
 
-def test_what_expires() -> None:
+def test_expiry() -> None:
     view = RetainedMessages()
     retain(view, 1, b"1", expiry=60)
     view.expire(60_999)

@@ -1,4 +1,4 @@
-"""A cluster whose Kafka and whose parts are the test's."""
+"""A cluster with fake Kafka and fake components."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ SINK = SinkState("sluicemq-sink", round(1000 * NOW), 5.0, 1, "running")
 
 
 class Clock:
-    """Seconds that the test lets pass."""
+    """A clock that the test advances."""
 
     def __init__(self) -> None:
         self.now = NOW
@@ -57,7 +57,7 @@ class Clock:
 
 
 class PlayedStates:
-    """Parts that say what the test has them say."""
+    """State records that the test supplies."""
 
     def __init__(self) -> None:
         self.clock = Clock()
@@ -67,7 +67,7 @@ class PlayedStates:
         self.forgotten: list[bytes] = []
 
     def say(self, *states: GatewayState | RouterState) -> None:
-        """Have parts say something."""
+        """Report component states."""
         for state in states:
             self.view.take(*state_record.encode(state), is_new=True)
 
@@ -84,7 +84,7 @@ class PlayedStates:
 
 @dataclass
 class PlayedKafka(KafkaObserver):
-    """Kafka topics and groups as the test has them."""
+    """Fake Kafka topics and groups."""
 
     bootstrap: str = "played:1"
     there: dict[str, KafkaTopic] = field(default_factory=dict)
@@ -93,7 +93,7 @@ class PlayedKafka(KafkaObserver):
     is_gone: bool = False
 
     def add(self, *topics: KafkaTopic) -> None:
-        """There are these, too."""
+        """Add topics."""
         self.there |= {topic.name: topic for topic in topics}
 
     @contextmanager
@@ -137,7 +137,7 @@ class PlayedKafka(KafkaObserver):
 
 
 class PlayedAdministration:
-    """Makes and removes Kafka topics of a dictionary."""
+    """Creates and deletes topics in a dictionary."""
 
     def __init__(self, there: dict[str, KafkaTopic]) -> None:
         self._there = there
@@ -159,7 +159,7 @@ class PlayedAdministration:
 
 
 class PlayedParts:
-    """The cluster, and what the test plays in it."""
+    """The observed cluster and its fakes."""
 
     def __init__(self, sinks: SinkUrls | None = None) -> None:
         self.names = KafkaTopics()

@@ -1,4 +1,4 @@
-"""What is asked of Kafka, on a real one."""
+"""Cluster monitoring against a real Kafka."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def names(kafka: LiveKafka, unique: Callable[[str], str]) -> KafkaTopics:
 
 @pytest.fixture
 def cluster(kafka: LiveKafka, names: KafkaTopics, tmp_path: Path) -> Iterator[ObservedCluster]:
-    """That cluster, without any part that runs."""
+    """A cluster with no running components."""
     sinks = SinkUrls(f"sqlite:///{tmp_path}/s.db", f"sqlite:///{tmp_path}/m.db", f"sqlite:///{tmp_path}/h.db")
     cluster = ObservedCluster(ClusterSettings(kafka.bootstrap, names.prefix, sinks))
     yield cluster

@@ -1,4 +1,4 @@
-"""Who would receive a message: every kind of subscriber, and what the router's own rules of matching say."""
+"""The route test, for every kind of subscriber and against the router's rules."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admin.cluster.nodes import TablePartition
-from admin.cluster.receivers import LeftOut, Message, RouteTest, Surroundings, route_test
+from admin.cluster.receivers import LeftOut, Message, RouteTest, RoutingContext, route_test
 from contracts.kafka_topics import KafkaTopics, subscription_partition
 from contracts.route_table import routes_of, takes
 from contracts.subscription_record import SubscriptionRecord
 
 NAMES = KafkaTopics()
-AROUND = Surroundings(
+AROUND = RoutingContext(
     NAMES, {"away": False, "here": True}.get, (TablePartition(0, 10, 10), TablePartition(1, 10, 10)),
     {"": "round_robin", "sticky": "sticky"},
 )  # fmt: skip
@@ -110,9 +110,7 @@ RECORDS = st.builds(
 
 
 @given(st.lists(RECORDS, max_size=8), st.integers(0, 2))
-def test_whoever_has_a_route_that_takes_it_is_there_and_nobody_else(
-    records: Iterable[SubscriptionRecord], qos: int
-) -> None:
+def test_receivers_agree_with_routes(records: Iterable[SubscriptionRecord], qos: int) -> None:
     records = list(records)
     around = replace(AROUND, is_connected=lambda _: None)
     found = route_test(Message("a/b", qos), records, around)

@@ -1,4 +1,4 @@
-"""Who lives, who is silent, and who has stopped."""
+"""Running, unresponsive and stopped components."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def lives(view: StateView) -> dict[str, str]:
     return {state.node: seen.life for state, seen in view.gateways()}
 
 
-def test_silence_is_told_from_when_a_record_came_not_from_its_writers_clock() -> None:
+def test_new_records_are_aged_from_arrival() -> None:
     clock = Clock()
     view = StateView(clock, clock)
     wrong = replace(GATEWAY, at_ms=1)  # a clock that is decades behind
@@ -28,7 +28,7 @@ def test_silence_is_told_from_when_a_record_came_not_from_its_writers_clock() ->
     assert lives(view) == {"gw1": STOPPED}
 
 
-def test_of_what_was_there_before_its_time_tells() -> None:
+def test_initial_records_are_aged_by_timestamp() -> None:
     clock = Clock()
     view = StateView(clock, clock)
     view.take(*state_record.encode(replace(GATEWAY, at_ms=round(1000 * NOW) - 60_000)), is_new=False)
@@ -38,7 +38,7 @@ def test_of_what_was_there_before_its_time_tells() -> None:
     assert lives(view) == {"gw1": SILENT, "gw2": LIVING}
 
 
-def test_what_is_not_of_the_form_is_passed_over_and_a_tombstone_ends_a_part() -> None:
+def test_malformed_records_and_tombstones() -> None:
     view = StateView()
     view.take(b"gateway/gw1", b"no JSON", is_new=True)
     assert not view.gateways()
@@ -50,7 +50,7 @@ def test_what_is_not_of_the_form_is_passed_over_and_a_tombstone_ends_a_part() ->
     assert (view.gateways(), view.router()) == ([], None)
 
 
-def test_an_overview_sums_up_those_that_live() -> None:
+def test_the_overview_sums_running_nodes() -> None:
     played = PlayedParts()
     played.states.say(played.other("gw3"))
     played.states.clock.now += 100
@@ -72,7 +72,7 @@ def test_an_overview_sums_up_those_that_live() -> None:
     ]
 
 
-def test_warnings_say_what_is_amiss() -> None:
+def test_warnings() -> None:
     played = PlayedParts()
     assert overview(played.states.view, None).warnings == ["No gateway is running."]
     played.states.say(replace(ROUTER, state="failed", last_failure="it broke"))

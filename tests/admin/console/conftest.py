@@ -1,4 +1,4 @@
-"""The console as a process of its own, on a database of the tests' own and over a cluster that is played."""
+"""A console process with a temporary database and a fake cluster."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Console:
 
 @pytest.fixture(scope="module")
 def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Console]:
-    """A console that nobody can log in to yet, over a cluster that is played."""
+    """A console without users, on a fake cluster."""
     folder = tmp_path_factory.mktemp("console")
     url = f"sqlite:///{folder}/identity.db"
     command = [sys.executable, "-c", _SERVE, str(ROOT / "tests"), url, f"sqlite:///{folder}/statistics.db"]
@@ -75,7 +75,7 @@ Visit = Callable[..., Visitor]
 
 @pytest.fixture
 def visit(browser: Browser, console: Console) -> Iterator[Visit]:
-    """Opens the console in a browser's window, as somebody with a role or, with None, as nobody."""
+    """Opens the console in a browser, logged in with a role, or logged out for None."""
     visitors: list[Visitor] = []
 
     def visit(

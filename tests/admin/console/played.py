@@ -1,7 +1,4 @@
-"""A console over a cluster that is played, for a process of its own.
-
-The API is the real one, on a real database; Kafka, gateways and router are the tests' of `tests/admin`.
-"""
+"""Serves a console on a fake cluster."""
 
 from __future__ import annotations
 
@@ -30,7 +27,7 @@ from tests.admin.api.cluster import PlayedCluster
 from tests.admin.cluster.house import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, PlayedParts
 
 SECONDS_BETWEEN = 2.0
-"""So often do parts say how they are."""
+"""The components' reporting interval."""
 
 
 def played_clients() -> PlayedCluster:
@@ -54,7 +51,7 @@ def played_clients() -> PlayedCluster:
 
 
 def played_parts(statistics: str) -> PlayedParts:
-    """What is known of parts, and an hour of statistics."""
+    """Component states and an hour of statistics."""
     parts = PlayedParts(SinkUrls(statistics=statistics))
     parts.states.view = StateView()
     parts.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", ["gw1"], {})
@@ -76,7 +73,7 @@ def _counted(minutes: int) -> dict[str, int]:
 
 
 def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[FailingCheck, ...]) -> None:
-    """Have the parts say how they are, until it stops."""
+    """Report component states until stopped."""
     began_ms = round(time.time() * 1000) - 9_000_000
     gateway = replace(
         GATEWAY, started_at_ms=began_ms, version="0.1.0", connections=31, subscriptions=33, memory_bytes=96_000_000,

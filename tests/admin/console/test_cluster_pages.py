@@ -1,4 +1,4 @@
-"""The console's pages of clients and cluster in a browser, over a cluster that is played."""
+"""Browser tests of the client and cluster pages, on a fake cluster."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ def test_a_client(visit: Visit) -> None:
     page = visitor.page
     expect(page.get_by_text("1–50 of 62")).to_be_visible()
     page.get_by_label("Search by client ID").fill("LAMP-07")
-    expect(page.get_by_text("1 in all")).to_be_visible()
+    expect(page.get_by_text("1 in total")).to_be_visible()
     page.get_by_role("link", name="lamp-07").click()
     visitor.wait_ready()
     expect(page.get_by_text("Connected to gw2 from 192.0.2.7 for")).to_contain_text(
-        "kept for 1 hour after it goes"
+        "expires 1 hour after it disconnects"
     )
-    expect(page.get_by_text("12 messages wait for it")).to_be_visible()
+    expect(page.get_by_text("12 messages are queued")).to_be_visible()
 
     visitor.button("Subscribe").click()
     form = visitor.dialog()
@@ -47,7 +47,7 @@ def test_a_client(visit: Visit) -> None:
     expect(visitor.row("lamps/07/dim")).to_be_hidden()
 
     visitor.button("Disconnect").click()
-    expect(form).to_contain_text("Its session stays")
+    expect(form).to_contain_text("A persistent session is kept")
     form.get_by_role("button", name="Disconnect").click()
     expect(page.locator(".chip").filter(has_text="Offline")).to_be_visible()
     expect(visitor.button("Disconnect")).to_be_hidden()
@@ -55,7 +55,7 @@ def test_a_client(visit: Visit) -> None:
     form.get_by_role("button", name="Clear").click()
     expect(page).to_have_url(re.compile("/clients$"))
     page.get_by_label("Search by client ID").fill("lamp-07")
-    expect(page.get_by_text("Nothing holds “lamp-07”.")).to_be_visible()
+    expect(page.get_by_text("No results for “lamp-07”.")).to_be_visible()
 
 
 def test_sorting_and_choosing(visit: Visit) -> None:
@@ -69,7 +69,7 @@ def test_sorting_and_choosing(visit: Visit) -> None:
     expect(page.get_by_role("columnheader", name="Client ID")).to_have_attribute("aria-sort", "descending")
     page.get_by_role("combobox", name="Type").click()
     page.get_by_role("option", name="Application").click()
-    expect(page.get_by_text("1 in all")).to_be_visible()
+    expect(page.get_by_text("1 in total")).to_be_visible()
     expect(first).to_contain_text("billing")
 
 
@@ -81,7 +81,7 @@ def test_retained_messages(visit: Visit) -> None:
     expect(visitor.dialog()).to_contain_text('"level": 1')
     visitor.dialog().get_by_role("button", name="Close").click()
     visitor.button("Delete: lamps/1/state").click()
-    expect(visitor.dialog()).to_contain_text("New subscriptions are sent nothing")
+    expect(visitor.dialog()).to_contain_text("New subscribers will no longer receive it")
     visitor.dialog().get_by_role("button", name="Delete").click()
     expect(visitor.row("lamps/1/state")).to_be_hidden()
 
@@ -94,7 +94,7 @@ def test_retained_messages(visit: Visit) -> None:
     expect(visitor.row("lamps/9/state")).to_contain_text("3 B")
 
 
-def test_who_would_get_it(visit: Visit) -> None:
+def test_route_test(visit: Visit) -> None:
     visitor = visit(Role.VIEWER, "/route-test?topic=lamps/00/set")
     visitor.button("Test").click()
     expect(visitor.page.get_by_text("1 client would receive it.")).to_be_visible()
@@ -128,10 +128,10 @@ def test_the_history_and_the_cluster(visit: Visit) -> None:
     for node, role in (("gw1", "Combined"), ("edge1", "Edge"), ("co1", "Coordinator")):
         expect(visitor.row(node)).to_contain_text(role)
     page.get_by_role("link", name="gw1").click()
-    expect(page.get_by_text("Counted since it started")).to_be_visible()
+    expect(page.get_by_text("Counters since startup")).to_be_visible()
     for node, shown, hidden in (
-        ("edge1", "1,200 messages", "view of the router"),
-        ("co1", "view of the router", "Listens"),
+        ("edge1", "1,200 messages", "Router probes"),
+        ("co1", "Router probes", "Listener"),
     ):
         visitor.go(f"/node?name={node}")
         expect(page.get_by_text(shown)).to_be_visible()
@@ -146,18 +146,18 @@ def test_the_history_and_the_cluster(visit: Visit) -> None:
 
 
 def test_authentication_providers(visit: Visit) -> None:
-    """An order is stored; to let everybody in is asked twice."""
+    """The order is stored, and disabling the last provider needs confirmation."""
     visitor = visit(Role.ADMINISTRATOR, "/providers")
     page = visitor.page
     visitor.button("Settings: jwt").click()
     expect(visitor.dialog().get_by_role("button", name="Save")).to_be_visible()
     page.keyboard.press("Escape")
-    visitor.button("Switch on: basic").click()
-    expect(visitor.row("basic").first).to_contain_text("Asked as number 1")
-    visitor.button("Switch off: basic").click()
-    expect(visitor.dialog()).to_contain_text("everybody is let in")
-    visitor.dialog().get_by_role("button", name="Switch off").click()
-    expect(page.get_by_text("No provider is asked: everybody is let in.")).to_be_visible()
+    visitor.button("Enable: basic").click()
+    expect(visitor.row("basic").first).to_contain_text("Enabled, position 1")
+    visitor.button("Disable: basic").click()
+    expect(visitor.dialog()).to_contain_text("all clients are accepted")
+    visitor.dialog().get_by_role("button", name="Disable").click()
+    expect(page.get_by_text("No provider is enabled: all clients are accepted.")).to_be_visible()
 
 
 @pytest.mark.parametrize("console", [["it has stalled"]], indirect=True)

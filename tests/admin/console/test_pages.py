@@ -1,4 +1,4 @@
-"""The console's pages in a browser, as far as they need no broker."""
+"""Browser tests of the pages that need no broker."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ pytestmark = pytest.mark.timeout(600)
 expect.set_options(timeout=PATIENCE_MS)
 
 
-def test_the_way_in(visit: Visit, console: Console) -> None:
-    """Nobody can log in at first, and is told what to do; then it leads to where one wanted to go."""
+def test_first_run_login_and_logout(visit: Visit, console: Console) -> None:
+    """The first run shows instructions, and a login continues to the requested page."""
     visitor = visit(None)
     page = visitor.page
     page.goto(f"{console.url}/")
@@ -41,7 +41,7 @@ def test_the_way_in(visit: Visit, console: Console) -> None:
     expect(page).to_have_url(re.compile("/console/login"))
 
 
-def test_another_sites_link_leads_nowhere_else(visit: Visit, console: Console) -> None:
+def test_no_open_redirect(visit: Visit, console: Console) -> None:
     page = visit(None).page
     page.goto(f"{console.url}/console/login?next=//example.invalid/")
     page.get_by_label("Name").fill("administrator")
@@ -51,7 +51,7 @@ def test_another_sites_link_leads_nowhere_else(visit: Visit, console: Console) -
 
 
 def test_credentials(visit: Visit) -> None:
-    """They are created, found, tried, changed and removed; what cannot be is said in the form."""
+    """Create, search, test, change and remove credentials; the form shows errors."""
     visitor = visit(Role.OPERATOR, "/credentials")
     page = visitor.page
     visitor.button("New credentials").click()
@@ -59,17 +59,17 @@ def test_credentials(visit: Visit) -> None:
     form.get_by_label("Name", exact=True).fill("lamp")
     form.get_by_label("User name").fill("lamp")
     form.get_by_role("button", name="Create").click()
-    expect(form.get_by_role("alert")).to_contain_text("Give a password")
+    expect(form.get_by_role("alert")).to_contain_text("The password is missing")
     form.get_by_label("Password", exact=True).fill("light-and-shade")
     form.get_by_label("May publish to", exact=True).click()
-    page.get_by_role("option", name="What a pattern matches").click()
+    page.get_by_role("option", name="Topics matching RE2 patterns").click()
     form.get_by_label("May publish to: patterns").fill("lamps/.*")
     form.get_by_role("button", name="Create").click()
     expect(form).to_be_hidden()
     expect(visitor.row("lamps/.*")).to_contain_text("user name lamp")
 
     page.get_by_label("Search by name").fill("nobody")
-    expect(page.get_by_text("Nothing holds “nobody”.")).to_be_visible()
+    expect(page.get_by_text("No results for “nobody”.")).to_be_visible()
     page.get_by_label("Search by name").fill("LAMP")
     expect(visitor.row("lamps/.*")).to_be_visible()
 
@@ -81,10 +81,10 @@ def test_credentials(visit: Visit) -> None:
 
     visitor.go("/authorization?credentials=lamp")
     page.get_by_label("Client ID").fill("lamp-1")
-    page.get_by_label("Topic, or filter").fill("colours/red")
-    page.get_by_label("Topic, or filter").press("Enter")
-    expect(page.get_by_text("Allowed, by the rule colours/.*")).to_be_visible()
-    page.get_by_label("Topic, or filter").fill("doors/1")
+    page.get_by_label("Topic or filter").fill("colours/red")
+    page.get_by_label("Topic or filter").press("Enter")
+    expect(page.get_by_text("Allowed by rule colours/.*")).to_be_visible()
+    page.get_by_label("Topic or filter").fill("doors/1")
     visitor.button("Test").click()
     expect(page.get_by_text("Denied")).to_be_visible()
 
@@ -100,7 +100,7 @@ def test_credentials(visit: Visit) -> None:
 
 
 def test_import(visit: Visit) -> None:
-    """A file is taken whole or not at all; long lists have pages."""
+    """An import is atomic, and long lists are paginated."""
     visitor = visit(Role.OPERATOR, "/credentials")
     page = visitor.page
     lines = ["Name,Username,Pub auth rule patterns"] + [f"bulk-{n:03},bulk-{n},a" for n in range(120)]
@@ -109,7 +109,7 @@ def test_import(visit: Visit) -> None:
     form.locator("input[type=file]").set_input_files(
         {"name": "credentials.csv", "mimeType": "text/csv", "buffer": "\n".join(lines).encode()}
     )
-    expect(form.get_by_label("Or its text")).to_have_value(re.compile("bulk-119"))
+    expect(form.get_by_label("Or paste CSV")).to_have_value(re.compile("bulk-119"))
     form.get_by_role("button", name="Import").click()
     expect(form.get_by_role("alert")).to_contain_text("assword")
     form.get_by_role("checkbox").click()
@@ -146,10 +146,10 @@ def test_users_tokens_and_blocks(visit: Visit) -> None:
     visitor.button("Block a client").click()
     visitor.dialog().get_by_label("Value").fill("intruder")
     visitor.dialog().get_by_role("button", name="Block").click()
-    expect(visitor.row("intruder")).to_contain_text("for ever")
+    expect(visitor.row("intruder")).to_contain_text("never")
     visitor.button("Unblock: intruder").click()
     visitor.dialog().get_by_role("button", name="Unblock").click()
-    expect(page.get_by_text("Nobody is blocked.")).to_be_visible()
+    expect(page.get_by_text("No blocked clients.")).to_be_visible()
 
 
 def test_a_viewer_changes_nothing(visit: Visit) -> None:
@@ -158,7 +158,7 @@ def test_a_viewer_changes_nothing(visit: Visit) -> None:
     expect(visitor.button("New credentials")).to_be_hidden()
     expect(page.get_by_role("link", name="Users")).to_be_hidden()
     visitor.go("/users")
-    expect(page.get_by_text("This needs the role administrator")).to_be_visible()
+    expect(page.get_by_text("This requires the administrator role")).to_be_visible()
 
 
 def test_with_the_keyboard(visit: Visit) -> None:
@@ -200,7 +200,7 @@ def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     visitor.button("Change: hall/1").click()
     form = visitor.dialog()
     form.get_by_label("May publish to", exact=True).click()
-    visitor.page.get_by_role("option", name="What an MQTT filter matches").click()
+    visitor.page.get_by_role("option", name="Topics matching MQTT filters").click()
     form.get_by_label("May publish to: filters").fill("hall/+")
     form.get_by_role("button", name="Save").click()
     expect(form).to_be_hidden()

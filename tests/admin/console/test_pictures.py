@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import FloatRect, expect
 
-from admin.console.places import PLACES
+from admin.console.navigation import MENU
 from bench.browser import PATIENCE_MS
 from identity.block_list import Block, Subject
 from identity.blocked import BlockedClients
@@ -21,11 +21,11 @@ from tests.browser import Visitor
 pytestmark = pytest.mark.timeout(600)
 expect.set_options(timeout=PATIENCE_MS)
 
-PATHS = [place.path for _, places in PLACES for place in places] + ["/client?id=lamp-00", "/node?name=gw1"]
+PATHS = [place.path for _, places in MENU for place in places] + ["/client?id=lamp-00", "/node?name=gw1"]
 _DARK = ("/", "/clients", "/client?id=lamp-00")
 _NARROW = ("/", "/clients", "/mqtt-client")
 _LARGEST = 150_000
-"""Bytes of a picture that is kept."""
+"""The maximum size of a screenshot in bytes."""
 _BEGINNING: FloatRect = {"x": 0, "y": 0, "width": 1280, "height": 600}
 _LINE_MS = 26_000
 """Until charts have a line worth a picture."""
@@ -39,7 +39,7 @@ UNNAMED = """() => [...document.querySelectorAll("input, textarea, select, butto
 
 @pytest.fixture
 def pictures(request: pytest.FixtureRequest) -> Path | None:
-    """Where pictures are kept; None where nobody asked for them."""
+    """The screenshot folder; None unless requested."""
     asked: str | None = request.config.getoption("--write-screenshots", None)
     if asked is None:
         return None
@@ -50,7 +50,7 @@ def pictures(request: pytest.FixtureRequest) -> Path | None:
 
 @pytest.fixture(scope="module", autouse=True)
 def furnished(console: Console) -> None:
-    """Something to look at where the played cluster has nothing."""
+    """Add sample credentials and a blocked client."""
     rows = ["Name,Client ID,Username,Password,Pub auth rule patterns,Sub auth rule patterns\n"]
     rows += [f"room-{n},,room-{n},a-long-secret-{n},lamps/{n}/.*,lamps/{n}/set;lamps/all\n" for n in range(4)]
     StoredCredentials(console.database).put(read_credentials(rows))
@@ -59,7 +59,7 @@ def furnished(console: Console) -> None:
 
 @pytest.mark.parametrize("kind", ["", "narrow", "dark"])
 def test_every_page(visit: Visit, pictures: Path | None, kind: str) -> None:
-    """Each has one heading, names for all that can be used, tells of no problem, and fits the width."""
+    """Each page has one heading, labelled controls, no errors and no horizontal overflow."""
     visitor = visit(Role.ADMINISTRATOR, narrow=kind == "narrow", dark=kind == "dark")
     page = visitor.page
     for path in PATHS if kind != "dark" else _DARK:

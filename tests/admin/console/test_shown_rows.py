@@ -14,8 +14,8 @@ def test_the_row_that_was_seen() -> None:
     assert rows.seen(now, 0) == {"name": "b"}
 
 
-def test_what_is_too_long_ago() -> None:
-    """Nothing is remembered for ever, as a list may be refreshed for days."""
+def test_old_versions_are_dropped() -> None:
+    """The history is bounded, because a page may refresh for days."""
     rows = ShownRows()
     first = rows.show([{"name": "a"}])
     numbers = [rows.show([{"name": str(turn)}]) for turn in range(100)]

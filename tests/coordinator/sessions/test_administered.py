@@ -73,15 +73,15 @@ class Operator:
     async def do(self, what: Callable[..., T], *args: object) -> T:
         return await asyncio.to_thread(what, *args)
 
-    async def sees(self, client_id: str, is_so: Callable[[SessionRecord], bool]) -> SessionRecord:
+    async def sees(self, client_id: str, predicate: Callable[[SessionRecord], bool]) -> SessionRecord:
         """A session, once something is so of it."""
         view = self.cluster.view
 
         def is_there() -> bool:
             found = view.sessions.get(client_id)
-            return found is not None and is_so(found)
+            return found is not None and predicate(found)
 
-        assert await self.do(view.follows.wait_for, is_there, PATIENCE)
+        assert await self.do(view.follower.wait_for, is_there, PATIENCE)
         session = view.sessions.get(client_id)
         assert session is not None
         return session
@@ -101,7 +101,7 @@ async def test_from_first_sight_to_the_end(
     (_, one), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
     operator, cluster, name = Operator(administered), administered, unique("dev/ü")
     assert await operator.do(
-        cluster.view.follows.wait_for, lambda: cluster.view.follows.standing().state == UP, PATIENCE
+        cluster.view.follower.wait_for, lambda: cluster.view.follower.status().state == UP, PATIENCE
     )
 
     # it is seen
@@ -141,7 +141,7 @@ async def test_from_first_sight_to_the_end(
     with pytest.raises(NotFoundError):
         await operator.do(cluster.unsubscribe, name, "r/+")
     assert await operator.do(
-        cluster.view.follows.wait_for,
+        cluster.view.follower.wait_for,
         lambda: operator.subscriptions(name) == [("away/#", 1, "device", "gw2")],
         PATIENCE,
     )
@@ -150,7 +150,7 @@ async def test_from_first_sight_to_the_end(
     await operator.do(cluster.clear, name)
     assert await visitor.end() == 0x98
     assert await operator.do(
-        cluster.view.follows.wait_for, lambda: not cluster.view.subscriptions.count(name), PATIENCE
+        cluster.view.follower.wait_for, lambda: not cluster.view.subscriptions.count(name), PATIENCE
     )
     with pytest.raises(NotFoundError):
         await operator.do(cluster.clear, name)

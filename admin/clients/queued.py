@@ -1,4 +1,4 @@
-"""What waits for a client whose session outlives its connections: in the store, or in an APPLICATION's Kafka topic."""
+"""Queued-message counts of persistent sessions, from the store or an APPLICATION's Kafka topic."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from admin.clients.sessions import ApplicationPlace
+from admin.clients.sessions import ApplicationProgress
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
@@ -19,43 +19,43 @@ from stores.port import Store
 
 @dataclass(frozen=True, slots=True)
 class DeviceMessages:
-    """What is kept for a DEVICE."""
+    """A DEVICE's queued messages."""
 
     stored: int | None
-    """Messages in the store that it has not acknowledged; None where that is not to be had."""
+    """Unacknowledged messages in the store; None if unknown."""
     released: int | None
-    """Those of QoS 2 that it has received, and that wait only for their release."""
+    """QoS 2 messages that the client has received but not completed."""
     behind: int | None
-    """Records of the log that the store has not taken yet; some may be for this client."""
+    """Log records not yet written to the store; some may be for this client."""
     detail: str = ""
-    """Why something is not to be had; empty where all is."""
+    """Why the counts are unknown; otherwise empty."""
 
 
 @dataclass(frozen=True, slots=True)
 class ApplicationMessages:
-    """What is kept for an APPLICATION."""
+    """An APPLICATION's queued messages."""
 
     kafka_topic: str
     lag: int | None
-    """Records that it is not done with; the router's own ones and what ends transactions count, too."""
+    """Unacknowledged records, including the router's own records and transaction markers."""
     detail: str = ""
 
 
-class Looking(Protocol):
-    """Whoever knows what waits."""
+class QueueCounter(Protocol):
+    """The interface of `QueuedMessages`."""
 
     def of_device(self, client_id: str) -> DeviceMessages:
-        """For a persistent DEVICE; blocking."""
+        """Count a persistent DEVICE's messages. Blocking."""
 
-    def of_application(self, client_id: str, place: ApplicationPlace | None) -> ApplicationMessages:
-        """For a persistent APPLICATION; blocking."""
+    def of_application(self, client_id: str, place: ApplicationProgress | None) -> ApplicationMessages:
+        """Count a persistent APPLICATION's messages. Blocking."""
 
 
-class Waiting:
-    """Asks the store and Kafka; from any thread."""
+class QueuedMessages:
+    """Queries the store and Kafka. Thread-safe."""
 
     def __init__(self, kafka: Kafka, topics: KafkaTopics, open_store: Callable[[], Store] | None) -> None:
-        """Args: `open_store` opens the store when it is first asked; None: nobody said which it is."""
+        """`open_store` is called on first use; None if no store is configured."""
         self._topics = topics
         self._offsets = Offsets(kafka, committed=False, timeout=5.0)
         self._open = open_store
@@ -63,10 +63,10 @@ class Waiting:
         self._lock = threading.Lock()
 
     def of_device(self, client_id: str) -> DeviceMessages:
-        """For a persistent DEVICE."""
+        """Count a persistent DEVICE's messages."""
         if self._open is None:
             return DeviceMessages(
-                None, None, None, "start `sluicemq admin` with --store (SLUICEMQ_STORE) to see what is stored"
+                None, None, None, "start `sluicemq admin` with --store (SLUICEMQ_STORE) to count messages"
             )
         try:
             partitions = self._offsets.partition_count(self._topics.persisted)
@@ -78,11 +78,11 @@ class Waiting:
         behind = max(0, end - (waiting.next_offset or 0))
         return DeviceMessages(waiting.messages, waiting.received, behind)
 
-    def of_application(self, client_id: str, place: ApplicationPlace | None) -> ApplicationMessages:
-        """For a persistent APPLICATION."""
+    def of_application(self, client_id: str, place: ApplicationProgress | None) -> ApplicationMessages:
+        """Count a persistent APPLICATION's messages."""
         topic = self._topics.application(client_id)
         if place is None:
-            return ApplicationMessages(topic, None, "it has not told yet how far it is")
+            return ApplicationMessages(topic, None, "the session has not recorded an offset yet")
         try:
             end = self._offsets.end(topic, 0)
         except KafkaException as error:
@@ -100,6 +100,6 @@ class Waiting:
     def _opened(self) -> Store:
         with self._lock:
             if self._store is None:
-                assert self._open is not None  # noqa: S101 - else nobody asks for it
+                assert self._open is not None  # noqa: S101 - checked by the caller
                 self._store = self._open()
             return self._store

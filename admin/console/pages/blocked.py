@@ -1,4 +1,4 @@
-"""Clients that are kept out, and those that were turned away."""
+"""The pages for blocked and unauthorized clients."""
 
 from __future__ import annotations
 
@@ -9,28 +9,26 @@ from nicegui import ui
 from admin.console.dialogs import confirm, confirm_removal, form_dialog
 from admin.console.fields import choice_field, text_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, paged
-from admin.console.parts import page_head
 from admin.console.shell import console_page
 from admin.console.view import View
+from admin.console.widgets import page_head
 from admin.words import ago, counted, moment
 from contracts.wall_clock import epoch_ms
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}
-_LENGTHS = {"": "For ever", "3600": "For an hour", "86400": "For a day", "604800": "For a week"}
+_LENGTHS = {"": "Permanent", "3600": "1 hour", "86400": "1 day", "604800": "1 week"}
 
 
 def block_dialog(view: View, subject: str, value: str, done: Listing | None) -> None:
-    """Ask whom to keep out, and why."""
+    """Open the form that blocks a client."""
 
     def fill() -> None:
-        ui.label("Whoever is connected is disconnected within two seconds, and cannot come back.").classes(
-            "soft"
-        )
-        form["subject"] = choice_field("By", SUBJECTS, subject)
+        ui.label("Matching clients are disconnected within two seconds and cannot reconnect.").classes("soft")
+        form["subject"] = choice_field("Match on", SUBJECTS, subject)
         form["value"] = text_field("Value", value, required=True)
-        form["pattern"] = ui.checkbox("It is a pattern, for the whole of it")
-        form["reason"] = text_field("Reason", hint="For people")
-        form["length"] = choice_field("How long", _LENGTHS, "")
+        form["pattern"] = ui.checkbox("Regular expression (full match)")
+        form["reason"] = text_field("Reason", hint="Optional")
+        form["length"] = choice_field("Duration", _LENGTHS, "")
 
     async def submit() -> None:
         seconds = form["length"].value
@@ -55,10 +53,10 @@ def block_dialog(view: View, subject: str, value: str, done: Listing | None) -> 
 
 @console_page("/blocked", "Blocked clients")
 async def blocked(view: View) -> None:
-    """Who is kept out."""
+    """List blocked clients."""
     buttons = page_head(
         "Blocked clients",
-        "Who may not connect, by client ID, user name or address, whatever the credentials.",
+        "Clients rejected by client ID, user name or address, regardless of their credentials.",
     )
 
     listing: Listing
@@ -67,7 +65,7 @@ async def blocked(view: View) -> None:
         confirm_removal(
             view,
             f"Unblock {row['value']}?",
-            "It may connect again.",
+            "Matching clients can connect again.",
             "/blocked",
             listing.refresh,
             verb="Unblock",
@@ -93,12 +91,12 @@ async def blocked(view: View) -> None:
                     row["value"], mono=row["is_pattern"], note="pattern" if row["is_pattern"] else None
                 ),
             ),
-            Column("By", lambda row: SUBJECTS[row["subject"]]),
+            Column("Match on", lambda row: SUBJECTS[row["subject"]]),
             Column("Reason", lambda row: row["reason"]),
-            Column("Until", _until),
+            Column("Expires", _until),
         ),
         (Action("Unblock", unblock),) if view.may_change else (),
-        empty="Nobody is blocked.",
+        empty="No blocked clients.",
         search="Search by value or reason",
     )
     await listing.refresh()
@@ -107,21 +105,19 @@ async def blocked(view: View) -> None:
 def _until(row: Row) -> Cell:
     ends, now_ms = row["expires_at_ms"], epoch_ms()
     if ends is None:
-        return Cell("for ever")
-    return Cell("over", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=moment(ends))
+        return Cell("never")
+    return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=moment(ends))
 
 
 @console_page("/unauthorized", "Unauthorized clients")
 async def unauthorized(view: View) -> None:
-    """Who was turned away."""
-    buttons = page_head(
-        "Unauthorized clients", "Who was turned away during the last three days, and why; the newest first."
-    )
+    """List recently rejected clients."""
+    buttons = page_head("Unauthorized clients", "Clients rejected in the last three days, newest first.")
 
     listing: Listing
 
     async def forget(row: Row) -> None:
-        with view.telling():
+        with view.showing_errors():
             await view.calls.send("DELETE", "/unauthorized", client_id=row["client_id"])
             await listing.refresh()
 
@@ -129,9 +125,9 @@ async def unauthorized(view: View) -> None:
         async def act() -> None:
             done = await view.calls.send("DELETE", "/unauthorized")
             await listing.refresh()
-            ui.notify(f"{counted(done['removed'], 'line')} removed.", type="positive")
+            ui.notify(f"{counted(done['removed'], 'entry', 'entries')} removed.", type="positive")
 
-        confirm("Clear the list?", "All lines are removed; nobody is let in or kept out by it.", "Clear", act)
+        confirm("Clear the list?", "All entries are removed. Client access is not affected.", "Clear", act)
 
     def block(row: Row) -> None:
         block_dialog(view, "client-id", row["client_id"], None)
@@ -147,15 +143,15 @@ async def unauthorized(view: View) -> None:
             Column("Client ID", lambda row: row["client_id"]),
             Column("User name", lambda row: row["username"] or ""),
             Column("Address", lambda row: row["address"]),
-            Column("Why", lambda row: row["reason"]),
+            Column("Reason", lambda row: row["reason"]),
             Column(
-                "Last",
+                "Last attempt",
                 lambda row: Cell(ago(row["at_ms"], epoch_ms()), hint=moment(row["at_ms"])),
             ),
             Column("Attempts", lambda row: f"{row['attempts']:,}", number=True),
         ),
         (Action("Block", block, danger=True), Action("Forget", forget)) if view.may_change else (),
-        empty="Nobody was turned away.",
+        empty="No rejected clients.",
         search="Search by client ID, user name or address",
     )
     await listing.refresh()

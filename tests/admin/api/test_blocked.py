@@ -1,4 +1,4 @@
-"""Blocked clients, and those that were turned away, by the API."""
+"""The API for blocked and unauthorized clients."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_block_and_unblock(admin: TestClient) -> None:
     assert "not an IP address" in wrong.json()["detail"]
 
 
-def test_who_was_turned_away(admin: TestClient, services: Services) -> None:
+def test_unauthorized_clients(admin: TestClient, services: Services) -> None:
     now = int(time.time() * 1000)
     services.unauthorized.record(
         [Unauthorized(f"c{number}", "192.0.2.1", None, "password", now - number) for number in range(3)]

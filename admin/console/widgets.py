@@ -1,4 +1,4 @@
-"""What pages are made of: headings, sentences that stand out, facts, figures."""
+"""Page widgets: headings, notices, description lists and key figures."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from admin.console.view import HOME
 
 
 def page_head(title: str, about: str = "") -> ui.element:
-    """A page's heading, and a sentence about it; returns where its buttons go."""
+    """Add a page's heading and description, and return the container for its buttons."""
     with ui.element("div").classes("head"):
         with ui.element("div"):
             heading(1, title)
@@ -29,15 +29,15 @@ def heading(level: int, text: str) -> ui.element:
 
 
 def notice(text: str, tone: str = "") -> None:
-    """A sentence that stands out; tone: bad, warn, good, or nothing."""
+    """A highlighted message; `tone` is bad, warn, good or empty."""
     with ui.element("div").classes(f"notice {f'notice-{tone}' if tone else ''}").props("role=status"):
         ui.label(text)
 
 
-def facts(told: Iterable[tuple[str, Cell | str]]) -> None:
-    """What is known of an object: name and value; what is empty is left out."""
+def facts(items: Iterable[tuple[str, Cell | str]]) -> None:
+    """A list of names and values, omitting empty values."""
     with ui.element("dl").classes("facts"):
-        for name, value in told:
+        for name, value in items:
             cell = value if isinstance(value, Cell) else Cell(value)
             if not cell.text:
                 continue
@@ -64,17 +64,17 @@ def shown(cell: Cell) -> None:
 
 
 def link(text: str, place: str) -> None:
-    """A link to a place of the console."""
+    """A link to a console page."""
     with ui.element("a") as anchor:
         ui.label(text).style("display: inline")
     anchor.props["href"] = HOME + place
 
 
 class Figures:
-    """Large figures in a row, which change."""
+    """A row of key figures that update in place."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
-        """`names`: key → what it is called."""
+        """`names` maps keys to labels."""
         self._shown: dict[str, tuple[ui.label, ui.label]] = {}
         with ui.element("dl").classes("figures").style("margin: 0"):
             for key, name in names.items():
@@ -88,6 +88,6 @@ class Figures:
                     self._shown[key] = figure, note
 
     def set(self, key: str, figure: str, note: str = "") -> None:
-        """Show a figure, and what there is to say of it."""
+        """Update a figure and its note."""
         for label, text in zip(self._shown[key], (figure, note), strict=True):
             label.set_text(text)

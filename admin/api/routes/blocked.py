@@ -1,0 +1,113 @@
+"""Blocked and unauthorized clients."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+
+from fastapi import APIRouter, Query
+from pydantic import BaseModel
+
+from admin.api.caller import AppServices, Operator, Viewer
+from admin.api.paging import Limit, Offset, Page, Search, page
+from identity.block_list import Block, Subject
+from identity.errors import NotThereError
+
+router = APIRouter(tags=["blocked and unauthorized clients"])
+
+
+class BlockModel(BaseModel):
+    """A block list entry."""
+
+    subject: Subject
+    """The client attribute to match."""
+    value: str
+    is_pattern: bool = False
+    reason: str = ""
+    """Free text."""
+    expires_at_ms: int | None = None
+    """Unix time; null if the entry never expires."""
+
+    @classmethod
+    def of(cls, block: Block) -> BlockModel:
+        """Convert a stored entry."""
+        return cls(
+            subject=block.subject,
+            value=block.value,
+            is_pattern=block.is_pattern,
+            reason=block.reason,
+            expires_at_ms=block.expires_at_ms,
+        )
+
+    def block(self) -> Block:
+        """Convert to the stored form."""
+        return Block(self.subject, self.value, self.is_pattern, self.reason, self.expires_at_ms)
+
+
+class UnauthorizedModel(BaseModel):
+    """A client whose connection was rejected."""
+
+    client_id: str
+    address: str
+    username: str | None
+    reason: str
+    at_ms: int
+    """The Unix time of the last attempt."""
+    attempts: int
+
+
+class Removed(BaseModel):
+    """The number of entries removed."""
+
+    removed: int
+
+
+@router.get("/blocked")
+def list_blocked(
+    _: Viewer, services: AppServices, search: Search = "", offset: Offset = 0, limit: Limit = 100
+) -> Page[BlockModel]:
+    """List blocked clients, including expired entries."""
+    listed = [BlockModel.of(block) for block in services.blocked.list()]
+    needle = search.casefold()
+    return page([one for one in listed if needle in f"{one.value}\n{one.reason}".casefold()], offset, limit)
+
+
+@router.post("/blocked", status_code=HTTPStatus.CREATED)
+def block(given: BlockModel, _: Operator, services: AppServices) -> BlockModel:
+    """Block a client. A connected client is disconnected within about two seconds."""
+    services.blocked.put([given.block()])
+    return BlockModel.of(given.block().checked())
+
+
+@router.delete("/blocked", status_code=HTTPStatus.NO_CONTENT)
+def unblock(
+    _: Operator, services: AppServices, subject: Subject, value: str, is_pattern: bool = False
+) -> None:
+    """Unblock a client."""
+    services.blocked.remove(Block(subject, value, is_pattern))
+
+
+@router.get("/unauthorized")
+def list_unauthorized(
+    _: Viewer, services: AppServices, search: Search = "", offset: Offset = 0, limit: Limit = 100
+) -> Page[UnauthorizedModel]:
+    """List recently rejected clients, newest first."""
+    needle = search.casefold()
+    listed = [
+        UnauthorizedModel.model_validate(one, from_attributes=True) for one in services.unauthorized.list()
+    ]
+    found = [one for one in listed if needle in f"{one.client_id}\n{one.username}\n{one.address}".casefold()]
+    return page(found, offset, limit)
+
+
+@router.delete("/unauthorized")
+def forget_unauthorized(
+    _: Operator,
+    services: AppServices,
+    client_id: str | None = Query(None, description="The client to remove; default: all."),
+) -> Removed:
+    """Remove one entry, or all, from the list of rejected clients."""
+    if client_id is None:
+        return Removed(removed=services.unauthorized.clear())
+    if not services.unauthorized.remove(client_id):
+        raise NotThereError(f"{client_id!r} is not listed as unauthorized")
+    return Removed(removed=1)

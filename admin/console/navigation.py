@@ -1,0 +1,65 @@
+"""The console's navigation menu."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from identity.roles import Role
+
+
+@dataclass(frozen=True)
+class MenuItem:
+    """A menu entry."""
+
+    path: str
+    title: str
+    role: Role = Role.VIEWER
+    """The lowest role that sees it."""
+
+
+MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
+    ("", (MenuItem("/", "Overview"), MenuItem("/history", "History"))),
+    (
+        "Clients",
+        (
+            MenuItem("/clients", "Clients"),
+            MenuItem("/subscriptions", "Subscriptions"),
+            MenuItem("/shared-subscriptions", "Shared subscriptions"),
+            MenuItem("/retained", "Retained messages"),
+        ),
+    ),
+    (
+        "Tools",
+        (
+            MenuItem("/mqtt-client", "MQTT client"),
+            MenuItem("/publish", "Publish"),
+            MenuItem("/route-test", "Route test"),
+        ),
+    ),
+    (
+        "Access",
+        (
+            MenuItem("/credentials", "Credentials"),
+            MenuItem("/providers", "Authentication"),
+            MenuItem("/authorization", "Authorization test"),
+            MenuItem("/blocked", "Blocked clients"),
+            MenuItem("/unauthorized", "Unauthorized clients"),
+        ),
+    ),
+    (
+        "Cluster",
+        (
+            MenuItem("/nodes", "Nodes"),
+            MenuItem("/router", "Router"),
+            MenuItem("/kafka-topics", "Kafka topics"),
+            MenuItem("/kafka-groups", "Consumer groups"),
+        ),
+    ),
+    (
+        "Administration",
+        (
+            MenuItem("/users", "Users", Role.ADMINISTRATOR),
+            MenuItem("/tokens", "Tokens"),
+        ),
+    ),
+)
