@@ -1,5 +1,5 @@
-"""Bench: what SluiceMQ does in a second, each figure beside its peers' in the same run. `make bench` runs all of it.
+"""Benchmarks of SluiceMQ, each measured alongside its peers in the same run. `make bench` runs them all.
 
-Load generators are processes of their own (`bench.load`), so that they share an interpreter neither with a broker nor
-with each other. Nothing imports bench.
+Load generators (`bench.load`) are separate processes, so they share an interpreter with neither a broker nor each
+other. No product code imports this package.
 """

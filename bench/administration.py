@@ -1,4 +1,4 @@
-"""A cluster's worth of sessions in Kafka, and the administration's process that reads them."""
+"""Fills Kafka with sessions and runs an admin server on them."""
 
 from __future__ import annotations
 
@@ -35,15 +35,15 @@ _SECONDS = 300.0
 
 
 def sessions(count: int) -> Iterator[tuple[str, SessionRecord]]:
-    """So many devices, a tenth of them away."""
+    """`count` devices, a tenth of them offline."""
     for number in range(count):
-        is_away = number % 10 == 9
+        is_offline = number % 10 == 9
         at_ms = _BEGAN_MS + number * 7
         yield (
             f"plant-{number % 40}/line-{number % 7}/device-{number:06}",
             SessionRecord(
-                OFFLINE if is_away else CONNECTED, f"gw{number % NODES + 1}", "0" * 32, f"{number:032x}", 3_600, 5,
-                DEVICE, at_ms, at_ms + 60_000 if is_away else 0, True,
+                OFFLINE if is_offline else CONNECTED, f"gw{number % NODES + 1}", "0" * 32, f"{number:032x}", 3_600, 5,
+                DEVICE, at_ms, at_ms + 60_000 if is_offline else 0, True,
                 user_name=f"plant-{number % 40}", address=f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}",
                 keep_alive=60,
             ),
@@ -67,30 +67,26 @@ def write_cluster(kafka: str, topics: KafkaTopics, count: int, subscription_part
             )
         producer.poll(0)
     if producer.flush(120):
-        raise LoadError("Kafka does not take the sessions")
+        raise LoadError("timed out writing the sessions to Kafka")
 
 
 @dataclass
 class Administration:
-    """A running process of it."""
+    """A running admin server."""
 
     pid: int
     http: httpx.Client
-    """Logged in."""
+    """An authenticated client."""
 
     def wait_for(self, sessions: int) -> dict[str, Any]:
-        """The view, once it is up and has so many sessions.
-
-        Raises:
-            LoadError: It has not in time.
-        """
+        """Return the cluster view once it has caught up with this many sessions; raises `LoadError` on timeout."""
         until = time.monotonic() + _SECONDS
         while time.monotonic() < until:
             view: dict[str, Any] = self.http.get("/view").json()
             if view["state"] == "up" and view["sessions"] == sessions and not view["records_behind"]:
                 return view
             time.sleep(0.05)
-        raise LoadError(f"the administration does not see {sessions} sessions")
+        raise LoadError(f"the admin server did not load {sessions} sessions in time")
 
     def seconds(self, path: str, params: dict[str, str | int | bool]) -> float:
         """How long one request takes.
@@ -108,7 +104,7 @@ class Administration:
 
 @contextmanager
 def administration(kafka: str, prefix: str, folder: Path) -> Iterator[Administration]:
-    """Run `sluicemq admin` on a cluster, with a database of its own, and a token for whoever asks."""
+    """Run `sluicemq admin` on a cluster, with its own identity database and an API token."""
     folder.mkdir(parents=True, exist_ok=True)
     url = f"sqlite:///{folder}/identity.db"
     database = open_database(url)
@@ -128,7 +124,7 @@ def administration(kafka: str, prefix: str, folder: Path) -> Iterator[Administra
             assert process.stdout is not None  # noqa: S101 - it is a pipe
             mark, _, where = process.stdout.readline().partition(" ")
             if mark != LISTENING:
-                raise LoadError("the administration does not start")
+                raise LoadError("the admin server did not start")
             headers = {"Authorization": f"Bearer {token}"}
             base = json.loads(where)["http"] + PREFIX
             with httpx.Client(base_url=base, headers=headers, timeout=60) as http:

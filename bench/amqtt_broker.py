@@ -23,7 +23,5 @@ async def serve(port: int) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.CRITICAL)
-    logging.disable(
-        logging.CRITICAL
-    )  # Each connection's comings and goings are logged as warnings otherwise.
+    logging.disable(logging.CRITICAL)  # otherwise every connect and disconnect is logged as a warning
     asyncio.run(serve(int(sys.argv[1])))

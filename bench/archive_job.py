@@ -23,7 +23,7 @@ from sinks.log import log_ends, stream_log
 
 
 def copy(spark: SparkSession, bootstrap: str, topic: str, place: Path) -> float:
-    """Each record as it is, by Spark's own sink; seconds."""
+    """Copy the raw records with Spark's file sink; returns seconds."""
     began_at = time.monotonic()
     starts = dict.fromkeys(log_ends(bootstrap, topic))
     records = stream_log(spark, bootstrap, topic, starts, OFFSETS_PER_BATCH).select(*RAW_COLUMNS)
@@ -52,7 +52,7 @@ def main(bootstrap: str, folder: str, output: str, rounds: str, prefix: str, for
     rows = set()
     for number in range(int(rounds) + 1):
         place = Path(folder) / str(number)
-        # Who comes first changes from round to round: what one leaves to collect, the other pays for.
+        # Alternate the order, because each run pays for the garbage of the previous one.
         for name in sorted(measured, reverse=number % 2 == 0):
             seconds = (
                 copy(spark, bootstrap, topics.publishes, place)

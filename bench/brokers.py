@@ -24,11 +24,11 @@ _SECONDS_TO_START = 20.0
 
 @dataclass(frozen=True)
 class Broker:
-    """A broker that runs."""
+    """A running broker."""
 
     name: str
     ports: tuple[int, ...]
-    """Of its nodes; ours has several, its peers one."""
+    """One per node; each peer has a single node."""
     pid: int
     """The process that serves the first port."""
     processes: dict[str, int] = field(default_factory=dict)
@@ -37,7 +37,7 @@ class Broker:
 
     @property
     def subscribe_port(self) -> int:
-        """Another node than the first where there is one."""
+        """The last node's port, so that messages cross nodes if there are several."""
         return self.ports[-1]
 
 
@@ -50,11 +50,11 @@ def broker_of(stack: Stack) -> Broker:
 
 @contextmanager
 def mosquitto(folder: Path, access: str = "allow_anonymous true") -> Iterator[Broker | None]:
-    """Eclipse Mosquitto as it is installed, its limits raised; None where it is not.
+    """Run the installed Mosquitto with raised limits; yields None if it is not installed.
 
     Args:
-        folder: For its files; one that runs beside another has a folder of its own.
-        access: The lines of its configuration that say who is let in, and may do what.
+        folder: Its working files; each concurrent instance needs its own.
+        access: Configuration lines for authentication and authorization.
     """
     program = _mosquitto_program()
     if program is None:
@@ -62,7 +62,7 @@ def mosquitto(folder: Path, access: str = "allow_anonymous true") -> Iterator[Br
         return
     (port,) = free_ports(1)
     settings = folder / "mosquitto.conf"
-    # Started by root it would become another user, who can't read the folder.
+    # Started as root, it would switch to a user who cannot read the folder.
     settings.write_text(
         f"user {getpass.getuser()}\nlistener {port} {LOOPBACK}\n{access}\npersistence false\nset_tcp_nodelay true\n"
         "max_queued_messages 0\nmax_inflight_messages 0\nlog_type error\n"
@@ -86,11 +86,11 @@ PEERS: dict[str, Callable[[Path], AbstractContextManager[Broker | None]]] = {
     "mosquitto": mosquitto,
     "amqtt": amqtt,
 }
-"""What to measure ours beside."""
+"""The brokers to compare with."""
 
 
 def is_installed(peer: str) -> bool:
-    """Whether one of `PEERS` is there to be measured."""
+    """Whether one of `PEERS` is installed."""
     return _has_amqtt() if peer == "amqtt" else _mosquitto_program() is not None
 
 
@@ -126,6 +126,6 @@ def _wait_until_open(name: str, process: subprocess.Popen[bytes], port: int) -> 
         except OSError:
             if process.poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError(f"{name} did not start on port {port}") from None
-            time.sleep(0.05)  # It has no other way to tell that it listens.
+            time.sleep(0.05)  # the peers have no readiness signal
         else:
             return

@@ -1,4 +1,4 @@
-"""A browser on the console, for tests and bench: Debian's Chromium, without a window, driven by Playwright."""
+"""Drives the console with headless Chromium and Playwright, for tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from contextlib import contextmanager
 from playwright.sync_api import Browser, Page, sync_playwright
 
 PATIENCE_MS = 120_000
-"""How long is waited for what is to show, on a machine that has much else to do."""
+"""The browser timeout, sized for a busy machine."""
 
 
 def chromium() -> str | None:
-    """The program; None where there is none."""
+    """The browser's executable; None if it is not installed."""
     names = ("chromium", "chromium-browser", "google-chrome")
     return next((program for name in names if (program := shutil.which(name))), None)
 
 
 @contextmanager
 def running_chromium(program: str) -> Iterator[Browser]:
-    """Run it. While it runs, this thread has an event loop that others would stumble over."""
-    # As root, in containers, its sandbox cannot be; it sees nothing but the console.
+    """Run the browser. Playwright's event loop occupies this thread meanwhile, so no other loop can run in it."""
+    # The sandbox does not work as root in a container, and the browser loads only the console.
     arguments = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
@@ -35,7 +35,7 @@ def running_chromium(program: str) -> Iterator[Browser]:
 
 
 def log_in(page: Page, url: str, name: str, password: str, place: str = "/") -> None:
-    """Log in, and go to a place of the console at this URL."""
+    """Log in to the console at `url` and open the path `place`."""
     page.goto(f"{url}/console{place}")
     page.get_by_label("Name").fill(name)
     page.get_by_label("Password").fill(password)
@@ -44,6 +44,6 @@ def log_in(page: Page, url: str, name: str, password: str, place: str = "/") -> 
 
 
 def wait_ready(page: Page) -> None:
-    """Wait until a page of the console is there, and hears what is clicked."""
+    """Wait until a console page is rendered and interactive."""
     page.locator("main.page h1").wait_for()
     page.wait_for_function("window.socket?.connected && window.did_handshake")

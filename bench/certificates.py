@@ -1,4 +1,4 @@
-"""Certificates for benches: an authority, the broker's and the clients' own, ECDSA on P-256, valid for a day."""
+"""Generates CA, broker and client certificates for benchmarks: ECDSA P-256, valid for a day."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CLIENT = "bench-device"
 
 @dataclass(frozen=True)
 class CertificateSet:
-    """PEM files, each with its key in it but the authority's."""
+    """PEM files. Those of the broker and the client include the private key."""
 
     authority: Path
     broker: Path
@@ -27,7 +27,7 @@ class CertificateSet:
 
 
 def write_certificates(folder: Path) -> CertificateSet:
-    """Make all of them, signed by the one authority."""
+    """Create the CA, and the broker and client certificates that it signs."""
     name = _name("bench authority")
     key = ec.generate_private_key(ec.SECP256R1())
     own = _unsigned(name, name, key).add_extension(

@@ -27,29 +27,27 @@ def bench(
     only: Annotated[
         list[str] | None, typer.Option(help="Run only this bench; may be repeated.", metavar="NAME")
     ] = None,
-    seconds: Annotated[float, typer.Option(min=1, help="Length of one measurement of throughput.")] = 4.0,
-    rounds: Annotated[int, typer.Option(min=1, help="How often each is repeated; the median counts.")] = 3,
+    seconds: Annotated[float, typer.Option(min=1, help="Duration of each throughput measurement.")] = 4.0,
+    rounds: Annotated[int, typer.Option(min=1, help="Repetitions; the median is reported.")] = 3,
     rollovers: Annotated[int, typer.Option(min=1, help="Rollovers that the latency bench waits for.")] = 10,
-    messages: Annotated[int, typer.Option(min=1_000, help="Messages that are replayed.")] = 5_000_000,
+    messages: Annotated[int, typer.Option(min=1_000, help="Messages in the replay bench.")] = 5_000_000,
     millions: Annotated[
         list[int] | None,
-        typer.Option(help="Of routes in the bench of that name: 1 or 10; may be repeated. Ten want 17 GiB."),
+        typer.Option(help="Millions of routes in the routes bench: 1 or 10 (needs 17 GiB); may be repeated."),
     ] = None,
-    quick: Annotated[
-        bool, typer.Option("--quick", help="A tenth of everything: only to try whether the benches work.")
-    ] = False,
+    quick: Annotated[bool, typer.Option("--quick", help="Smoke test at a tenth of the size.")] = False,
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
-    list_names: Annotated[bool, typer.Option("--list", help="List the benches and end.")] = False,
+    list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
 ) -> None:
-    """Measure SluiceMQ, each figure beside its peers' in the same run. All of it takes about 30 minutes."""
-    # Where nobody looks there is no width to fit into; 80, rich's guess, would fold every cell.
+    """Benchmark SluiceMQ alongside its peers. A full run takes 45 minutes or more on two cores."""
+    # Without a terminal, rich assumes 80 columns and would wrap every cell.
     console = Console(width=None if sys.stdout.isatty() else 140)
     if list_names:
         for name, measure in BENCHES.items():
             console.print(f"{name:22} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
     if unknown := [name for name in only or () if name not in BENCHES]:
-        raise typer.BadParameter(f"{unknown[0]} is no bench: choose from {', '.join(BENCHES)}")
+        raise typer.BadParameter(f"unknown bench {unknown[0]}: choose from {', '.join(BENCHES)}")
     if unknown_sizes := [size for size in millions or () if size not in MILLIONS]:
         raise typer.BadParameter(f"there is no table of {unknown_sizes[0]} million routes: choose 1 or 10")
     console.print(machine(), highlight=False)
@@ -58,7 +56,7 @@ def bench(
     scale = 1.0
     if quick:
         scale, rounds, rollovers = 0.1, 1, 2
-        console.print("[yellow]A quick run: its figures say little.[/yellow]")
+        console.print("[yellow]Quick run: the figures are not representative.[/yellow]")
     with open_environment(
         console, seconds, rounds, rollovers, scale, messages, millions or (1,)
     ) as environment:
@@ -70,7 +68,7 @@ def bench(
             try:
                 result = measure(environment)
             except (AdminError, LoadError, OSError, RuntimeError) as error:
-                # One bench that fails is no reason to lose what the others measured.
+                # Keep the other benchmarks' results.
                 console.print(f"[red]{name} failed:[/red] {error}", highlight=False)
                 failed.append(name)
                 environment.stop_stack()

@@ -1,4 +1,4 @@
-"""Ways in that are measured, one broker each: nobody asked, passwords, certificates; ours and mosquitto alike."""
+"""Runs SluiceMQ and its peers with anonymous, password or certificate authentication."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _OPEN = "allow_anonymous true"
 
 @contextmanager
 def open_brokers(kafka: KafkaAlone, folder: Path) -> Iterator[dict[str, Broker]]:
-    """Brokers that let everybody in."""
+    """Brokers that accept anonymous clients."""
     with ExitStack() as running, kafka.gateway("gw1", {}) as (address, pid):
         peers = {
             "mosquitto": running.enter_context(mosquitto(folder)),
@@ -40,15 +40,15 @@ def password_brokers(
     kafka: KafkaAlone, folder: Path, users: int, rules: Rules | None = None, acl: Sequence[str] = (),
     node: str = "gw2",
 ) -> Iterator[dict[str, Broker]]:  # fmt: skip
-    """Brokers that know so many users, `user-0` and so on.
+    """Brokers with password authentication for `user-0`, `user-1` and so on.
 
     Args:
-        kafka: What ours is on.
-        folder: For files.
-        users: How many there are; hashing their passwords takes 25 ms each.
-        rules: What `user-0` may do with ours, where it may not do everything.
-        acl: The lines of the peer's `acl_file`, which then holds for everybody.
-        node: The node id of our gateway.
+        kafka: The gateway's Kafka.
+        folder: For working files.
+        users: The number of users; hashing each password takes 25 ms.
+        rules: SluiceMQ's authorization rules for `user-0`; by default unrestricted.
+        acl: The lines of Mosquitto's `acl_file`, which applies to all users.
+        node: The gateway's node id.
     """
     folder.mkdir(exist_ok=True)
     url = f"sqlite:///{folder / 'identity.db'}"
@@ -69,7 +69,7 @@ def password_brokers(
 def certificate_brokers(
     kafka: KafkaAlone, folder: Path
 ) -> Iterator[tuple[dict[str, Broker], CertificateSet]]:
-    """Brokers that know clients by their certificates, on a port for TLS."""
+    """Brokers that require TLS client certificates."""
     folder.mkdir(exist_ok=True)
     files = write_certificates(folder)
     url = f"sqlite:///{folder / 'identity.db'}"
@@ -120,7 +120,7 @@ def _store_users(url: str, users: int, rules: Rules | None) -> None:
 
 
 def _password_file(folder: Path, users: int) -> Path:
-    """Mosquitto's, hashed by its own program where it is installed."""
+    """Write Mosquitto's password file, and hash it with `mosquitto_passwd` if that is installed."""
     file = folder / "passwords"
     file.write_text("".join(f"{user_of(number)}:{password_of(number)}\n" for number in range(users)))
     program = shutil.which("mosquitto_passwd")

@@ -1,4 +1,4 @@
-"""What benches share: options, a place for data, the peers, and one stack that is started when the first wants it."""
+"""State shared by the benchmarks: options, a data folder, the peers and a lazily started stack."""
 
 from __future__ import annotations
 
@@ -23,26 +23,27 @@ BATCH_SECONDS = 20
 BURST = 20_000
 """Messages that a persistent client is sent at once."""
 _BURSTS, _TRICKLE = 5, 30.0
-"""What a new stack gets before anything is measured: bursts to a persistent client, and seconds of 200 messages a
-second to a plain one. Until three JVMs have compiled what they run, that takes most of two cores."""
+"""The warm-up: bursts to a persistent client, then seconds of 200 messages a second to a clean session. Until it is
+done, JIT compilation in three JVMs takes most of two cores.
+"""
 
 
 @dataclass
 class Environment:
-    """Open one for a run; what it has started ends with it."""
+    """The options and processes of one benchmark run."""
 
     console: Console
     seconds: float = 4.0
     """Length of one measurement of throughput."""
     rounds: int = 3
-    """How often each is repeated, ours and peers in turn; the median counts."""
+    """Repetitions of each measurement, alternating between brokers; the median is reported."""
     rollovers: int = 10
     scale: float = 1.0
-    """Of the million messages and routes; less than 1 only to try whether a bench works."""
+    """Scales the message and route counts. Below 1 only for smoke tests."""
     messages: int = 5_000_000
-    """How many messages are replayed, before the scale."""
+    """Messages in the `replay` benchmark, before scaling."""
     millions: Sequence[int] = (1,)
-    """Sizes of the subscription table in the bench of routes, before the scale."""
+    """Table sizes in the `routes` benchmark, before scaling."""
     folder: Path = Path()
     _resources: ExitStack = field(default_factory=ExitStack)
     _stack: Stack | None = None
@@ -50,11 +51,11 @@ class Environment:
 
     @property
     def million(self) -> int:
-        """A million, or what the scale makes of it."""
+        """One million, scaled."""
         return int(1_000_000 * self.scale)
 
     def tell(self, what: str) -> None:
-        """Say what goes on."""
+        """Print a progress line."""
         self.console.print(f"  [dim]{what}[/dim]", highlight=False)
 
     def stack(self) -> Stack:
@@ -63,7 +64,7 @@ class Environment:
             self.tell(f"starting the stack, {SMALL_TABLE:,} routes, batches of {BATCH_SECONDS} s")
             stack = stack_with_routes(self.folder / "stack", SMALL_TABLE, BATCH_SECONDS)
             self._stack = self._resources.enter_context(stack)
-            self._stack.wait_ready("sink")  # It takes the CPU of whatever is measured while it starts.
+            self._stack.wait_ready("sink")  # its startup would take CPU from the measurement
             self._warm_up(broker_of(self._stack))
         return self._stack
 
@@ -75,7 +76,7 @@ class Environment:
         run(LatencyLoad(*addresses, _TRICKLE * self.scale), 120)
 
     def stop_stack(self) -> None:
-        """Stop what runs; a bench that counts on an idle machine calls it first."""
+        """Stop the shared stack and the peers, for a benchmark that needs an idle machine."""
         self._resources.close()
         self._stack = None
         self._peers.clear()
@@ -96,10 +97,7 @@ class Environment:
         return {OURS: self.ours()} | {name: peer for name, peer in self.peers().items() if peer is not None}
 
     def beside(self, values: dict[str, float]) -> dict[str, float | None]:
-        """Values by broker as a figure wants its peers: without ours, None for those that are not installed.
-
-        One that is, and has no value, was not measured, and is left out.
-        """
+        """The peers' values for a `Figure`: None if a peer is not installed, omitted if it was not measured."""
         return {name: values.get(name) for name in PEERS if name in values or not is_installed(name)}
 
 

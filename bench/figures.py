@@ -1,4 +1,4 @@
-"""Figures: what a bench measured, its target, and the same measured at its peers. Plain data, no I/O."""
+"""Benchmark results, with their targets and the peers' values. Plain data, no I/O."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from bench.statistics import Sample
 
 @dataclass(frozen=True)
 class Target:
-    """A limit that a figure must keep."""
+    """An upper or lower bound for a figure."""
 
     limit: float
     at_most: bool
     """Whether smaller is better."""
 
     def is_met(self, value: float) -> bool:
-        """Whether a value keeps it."""
+        """Whether a value is within the bound."""
         return value <= self.limit if self.at_most else value >= self.limit
 
     @property
@@ -49,7 +49,7 @@ class Figure:
     peers: Mapping[str, float | None] = field(default_factory=dict)
     """The same at each peer, in this run; None where the peer is not installed."""
     note: str = ""
-    """How it came about, where that is no matter of course."""
+    """How it was measured, if that is not obvious."""
 
     @property
     def is_met(self) -> bool | None:
@@ -57,7 +57,7 @@ class Figure:
         return None if self.target is None or self.value is None else self.target.is_met(self.value)
 
     def ratio(self, peer: str) -> float | None:
-        """Ours divided by the peer's; None where there is nothing to divide: differences may be below zero."""
+        """Our value divided by the peer's; None if either is missing or negative, or the peer's is zero."""
         theirs = self.peers.get(peer)
         if self.value is None or theirs is None or theirs <= 0 or self.value < 0:
             return None
@@ -66,7 +66,7 @@ class Figure:
 
 @dataclass(frozen=True)
 class Bars:
-    """A plot: one bar a broker."""
+    """A plot with one bar per broker."""
 
     title: str
     unit: str
@@ -76,7 +76,7 @@ class Bars:
 
 @dataclass(frozen=True)
 class Percentiles:
-    """A plot: latency by percentile, one curve a broker."""
+    """A plot of latency by percentile, with one curve per broker."""
 
     title: str
     curves: Mapping[str, Sequence[float]]
@@ -99,20 +99,20 @@ Plot = Bars | Percentiles | Timeline
 
 @dataclass
 class Result:
-    """What one bench found."""
+    """The result of one benchmark."""
 
     bench: str
     title: str
     figures: list[Figure] = field(default_factory=list)
     plots: list[Plot] = field(default_factory=list)
     details: dict[str, Any] = field(default_factory=dict)
-    """Everything else that helps to judge the figures, as JSON."""
+    """Supporting data for the JSON report."""
     seconds: float = 0.0
     """How long the bench took."""
 
 
 def number(value: float) -> str:
-    """A number for people: three digits that matter, thousands apart."""
+    """Format a number with about three significant digits and thousands separators."""
     if value == 0:
         return "0"
     size = abs(value)

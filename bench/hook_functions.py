@@ -1,9 +1,9 @@
-"""A user's function as a hook (docs/hooks.md), for the bench of hooks."""
+"""A transformation function (docs/hooks.md) for the `hooks` benchmark."""
 
 from __future__ import annotations
 
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 LOOKUP = "sites"
 """The lookup that it joins: device, site."""

@@ -1,7 +1,7 @@
 """A Spark job that routes one backlog and one stream with each of several hooks in turn, in one JVM.
 
-Run by spark-submit with the router's settings (bench.benches.hooks); arguments: bootstrap, a folder, the file for the
-result, rounds, the number of messages, the Kafka topic prefix, and files of hooks, of which `-` is none.
+Run by spark-submit with the router's settings (bench.benches.hooks). Arguments: bootstrap, a folder, the result file,
+rounds, the Kafka topic prefix, and hook files (`-` for no hooks).
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from routing.sources import register_sources
 
 NONE = "-"
 _WARM_UP, _SECONDS = 4.0, 10.0
-"""Of the stream."""
+"""Seconds of warm-up and of measurement for the stream."""
 
 
 class HookedJob:
-    """One backlog, and what is measured of it with one hook."""
+    """Measures the router with one hook configuration."""
 
     def __init__(self, spark: SparkSession, bootstrap: str, folder: Path, prefix: str, file: str) -> None:
         self._bootstrap, self._topics = bootstrap, KafkaTopics(prefix)
@@ -39,7 +39,7 @@ class HookedJob:
         self._hooks = None if file == NONE else Hooks.load(spark, Path(file), self._topics)
 
     def drain(self) -> dict[str, float]:
-        """Seconds, and CPU seconds of the JVM, without those of a run that has next to nothing to do."""
+        """Wall and JVM CPU seconds to route the backlog, minus those of an almost empty run."""
         # spark-submit is a JVM, and this Python its child.
         meter = CpuMeter({"jvm": os.getppid()})
         seconds, checkpoint = self._job.drain(lambda: self._job.route(self._hooks))
@@ -50,7 +50,7 @@ class HookedJob:
         return {"seconds": seconds - nothing, "cpu": used - meter.seconds()["jvm"]}
 
     def latencies(self, number: int) -> list[float]:
-        """Of messages through a real-time query, in seconds."""
+        """Message latencies through a real-time query, in seconds."""
         log = RouteLog(self._bootstrap, self._topics.publishes)
         ends = {partition: log.bounds(partition)[1] for partition in range(log.partitions())}
         records = self._job.route(self._hooks, ends)
@@ -63,7 +63,7 @@ class HookedJob:
                 since = time.monotonic()
                 time.sleep(_SECONDS)
                 until = time.monotonic()
-                time.sleep(1.0)  # The last of them come.
+                time.sleep(1.0)  # for the last messages to arrive
         finally:
             query.stop()
         return [one.latency for one in stream.samples() if since <= one.sent_at < until]
@@ -76,7 +76,7 @@ def main(bootstrap: str, folder: str, output: str, rounds: str, prefix: str, *fi
     register_sources(spark)
     jobs = {file: HookedJob(spark, bootstrap, Path(folder), prefix, file) for file in files}
     found: dict[str, dict[str, list[Any]]] = {file: {"drained": [], "latencies": []} for file in files}
-    jobs[files[0]].drain()  # The JVM compiles what it runs first.
+    jobs[files[0]].drain()  # JIT warm-up
     for number in range(int(rounds)):
         for file, job in jobs.items():
             found[file]["drained"].append(job.drain())

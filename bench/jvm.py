@@ -1,4 +1,4 @@
-"""What a JVM needs: its heap after a collection, and its resident memory over time."""
+"""Measures a JVM's live heap and its resident memory over time."""
 
 from __future__ import annotations
 
@@ -11,26 +11,26 @@ from collections.abc import Callable
 import psutil
 
 _GENERATION = re.compile(r"^ *(?:def new|tenured) generation .*? used (\d+)K", re.M)
-"""Of serial collection, which the router's settings ask for."""
+"""The output format of the serial collector, which the router uses."""
 _CLASS = re.compile(r"^ *\d+: +\d+ +(\d+) +(\S+)", re.M)
 _SECONDS_TO_ANSWER = 120.0
 """A heap of gigabytes takes seconds to collect."""
 
 
 def live_heap_bytes(pid: int) -> int | None:
-    """What is alive on a JVM's heap: used after a full collection. None where no JDK is there to ask with."""
-    if _ask(pid, "GC.run") is None:
+    """Heap usage after a full collection; None without `jcmd`."""
+    if _jcmd(pid, "GC.run") is None:
         return None
-    return live_bytes(_ask(pid, "GC.heap_info") or "")
+    return live_bytes(_jcmd(pid, "GC.heap_info") or "")
 
 
 def largest_classes(pid: int, count: int = 6) -> dict[str, int]:
-    """Bytes that instances of a class take on a JVM's heap, of those classes that take most; they alone count."""
-    found = _CLASS.findall(_ask(pid, "GC.class_histogram") or "")
+    """The shallow heap bytes of the `count` largest classes."""
+    found = _CLASS.findall(_jcmd(pid, "GC.class_histogram") or "")
     return {name: int(size) for size, name in found[:count]}
 
 
-def _ask(pid: int, command: str) -> str | None:
+def _jcmd(pid: int, command: str) -> str | None:
     program = shutil.which("jcmd")
     if program is None:
         return None
@@ -41,29 +41,29 @@ def _ask(pid: int, command: str) -> str | None:
 
 
 def live_bytes(said: str) -> int:
-    """What both generations use, by what `jcmd PID GC.heap_info` says."""
+    """The used bytes of both generations, from the output of `jcmd PID GC.heap_info`."""
     return 1024 * sum(map(int, _GENERATION.findall(said)))
 
 
 class SizeWatch(threading.Thread):
-    """Some size of a process, again and again until the block ends."""
+    """Samples a process's memory until the block ends."""
 
     def __init__(self, look: Callable[[int], int | None], pid: int, seconds_between: float) -> None:
         """Watch a process.
 
         Args:
-            look: `resident_bytes`, `live_heap_bytes`; None where nothing can be said.
-            pid: Of which process.
-            seconds_between: How often to look.
+            look: `resident_bytes` or `live_heap_bytes`; a result of None is skipped.
+            pid: The process.
+            seconds_between: The sampling interval.
         """
         super().__init__(daemon=True)
         self._look, self._pid, self._seconds_between = look, pid, seconds_between
         self._over = threading.Event()
         self.sizes: list[int] = []
-        """In bytes, in the order of time."""
+        """The samples in bytes, oldest first."""
 
     def run(self) -> None:
-        """Look until it is ended."""
+        """Sample until stopped."""
         while not self._over.wait(self._seconds_between):
             try:
                 size = self._look(self._pid)

@@ -1,7 +1,7 @@
-"""Who looks at a stack while it is measured: a Prometheus that scrapes every part once a second, or an open console.
+"""Monitoring loads: a Prometheus-style scrape of every component each second, and an open console.
 
-An observer takes turns: what it is made of is there all the time, and does nothing, not even follow Kafka, but in its
-turns. Another one is one more entry of `OBSERVERS`.
+An observer's processes exist for the whole run but do no work, not even following Kafka, outside its turns. To add
+one, extend `OBSERVERS`.
 """
 
 from __future__ import annotations
@@ -28,41 +28,41 @@ from identity.roles import Role
 from identity.users import Users
 
 SECONDS_BETWEEN = 1.0
-_PATIENCE = 30.0
+_TIMEOUT_SECONDS = 30.0
 _SECONDS_TO_ANSWER, _SECONDS_TO_LEAVE = 240.0, 30.0
-"""Of the browser, whose start takes a busy machine most of a minute."""
+"""Browser timeouts; its startup takes most of a minute on a busy machine."""
 _USER, _PASSWORD = "bench", "a-long-password"
 LEAST_DRAWN = 2
-"""Charts that move in each turn, at least: there are four, and one look of each turn comes when it begins."""
+"""The minimum chart redraws per turn. There are four charts, and each turn starts with a refresh."""
 BROWSER = "browser"
 ADMINISTRATION = "admin"
 
 
 class Observer(Protocol):
-    """Looks in its turns; what it was waits in between."""
+    """A monitoring load that can be switched on and off."""
 
     processes: Mapping[str, int]
-    """Its own, whose CPU seconds to measure."""
+    """The observer's own processes, for CPU measurement."""
 
     def begin(self) -> None:
-        """Its turn begins."""
+        """Start a turn."""
 
     def look(self) -> None:
         """Called about twice a second in its turn."""
 
     def end(self) -> None:
-        """Its turn is over."""
+        """End the turn."""
 
 
 class Scraper:
-    """Asks every part of a stack for its metrics, once a second, as Prometheus does."""
+    """Scrapes every component's metrics once a second."""
 
     def __init__(self, stack: Stack) -> None:
         self._urls = list(stack.metrics.values())
         self._due_at = 0.0
         self.processes: Mapping[str, int] = {}
         self.scrapes = 0
-        """How many answers there were."""
+        """Completed scrapes."""
 
     def begin(self) -> None:
         """Scrape at once."""
@@ -76,25 +76,21 @@ class Scraper:
         self._due_at = now + SECONDS_BETWEEN
         for url in self._urls:
             request = urllib.request.Request(url, headers={"Accept-Encoding": "gzip"})  # noqa: S310 - our own, on loopback
-            with urllib.request.urlopen(request, timeout=_PATIENCE) as answer:  # noqa: S310  # nosec B310
+            with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as answer:  # noqa: S310  # nosec B310
                 answer.read()
             self.scrapes += 1
 
     def end(self) -> None:
-        """Nothing goes on without `look`."""
+        """Do nothing: only `look` scrapes."""
 
 
 @contextmanager
 def scraping(stack: Stack) -> Iterator[Scraper]:
-    """Somebody who scrapes.
-
-    Raises:
-        RuntimeError: It came to nothing, so nothing was measured.
-    """
+    """Yield a scraper; raises `RuntimeError` afterwards if it never scraped."""
     scraper = Scraper(stack)
     yield scraper
     if not scraper.scrapes:
-        raise RuntimeError("no part of the stack was scraped")
+        raise RuntimeError("no component of the stack was scraped")
 
 
 class Console:
@@ -105,40 +101,38 @@ class Console:
         browser = {f"{BROWSER} {pid}": pid for pid in tree(visitor.pid)}
         self.processes: Mapping[str, int] = {ADMINISTRATION: stack.pid(ADMINISTRATION), **browser}
         self.turns = 0
-        """That it had."""
+        """Turns so far."""
 
     def begin(self) -> None:
-        """Both go on; what the gateways have told meanwhile, and one look that is overdue, come at once."""
+        """Resume both. They immediately process the pending gateway reports and one overdue refresh."""
         self.turns += 1
         self._stack.resume(ADMINISTRATION)
         self._signal(signal.SIGCONT)
 
     def look(self) -> None:
-        """The page looks by itself."""
+        """Do nothing: the page refreshes itself."""
 
     def end(self) -> None:
-        """Both stand still."""
+        """Pause both."""
         self._signal(signal.SIGSTOP)
         self._stack.pause(ADMINISTRATION)
 
     def _signal(self, number: signal.Signals) -> None:
-        with suppress(
-            psutil.NoSuchProcess, ProcessLookupError
-        ):  # It has ended, which is told where it is asked.
+        with suppress(psutil.NoSuchProcess, ProcessLookupError):  # `_ask` reports a browser that has exited
             for pid in tree(self._visitor.pid):
                 os.kill(pid, number)
 
 
 @contextmanager
 def console_open(stack: Stack) -> Iterator[Console]:
-    """Somebody who has the overview open.
+    """Open the console's overview in a browser.
 
     Raises:
-        LoadError: The browser did not come so far.
-        RuntimeError: The charts stood still, so nothing was measured.
+        LoadError: The browser failed or timed out.
+        RuntimeError: The charts did not update, so the measurement is invalid.
     """
     if stack.administration is None:
-        raise RuntimeError("the stack has no administration")
+        raise RuntimeError("the stack has no admin server")
     database = open_database(stack.administration.database)
     try:
         users = Users(database)
@@ -159,15 +153,15 @@ def console_open(stack: Stack) -> Iterator[Console]:
             yield console
             console.begin()
             if _ask(visitor) - drawn < LEAST_DRAWN * (console.turns - 1):
-                raise RuntimeError("the console's charts stood still")
+                raise RuntimeError("the console's charts did not update")
         finally:
             if console is not None:
                 console.begin()
-            _see_off(visitor)
+            _close(visitor)
 
 
-def _see_off(visitor: subprocess.Popen[str]) -> None:
-    """End the visit, whether it answers or not."""
+def _close(visitor: subprocess.Popen[str]) -> None:
+    """Close the browser, and kill it if it does not respond."""
     try:
         visitor.communicate(timeout=_SECONDS_TO_LEAVE)  # which closes its input
     except subprocess.TimeoutExpired:
@@ -181,23 +175,21 @@ def _kill(visitor: subprocess.Popen[str]) -> None:
 
 
 def _ask(visitor: subprocess.Popen[str], said: str = "") -> int:
-    """Say a line, and hear how often the charts were drawn so far."""
+    """Send a line to the browser process, and return its count of chart redraws."""
     assert visitor.stdin is not None  # noqa: S101 - pipes were asked for
     assert visitor.stdout is not None  # noqa: S101
-    # A browser that hangs is no reason to hang with it.
+    # Killing a hung browser unblocks the read.
     watchdog = threading.Timer(_SECONDS_TO_ANSWER, _kill, [visitor])
     watchdog.start()
     try:
-        with suppress(BrokenPipeError):  # It has ended, so there is no answer either.
+        with suppress(BrokenPipeError):  # reported below
             visitor.stdin.write(said + "\n")
             visitor.stdin.flush()
         line = visitor.stdout.readline()
     finally:
         watchdog.cancel()
     if not line:
-        raise LoadError(
-            "the browser of the console has ended, or does not answer: what it wrote on standard error says why"
-        )
+        raise LoadError("the browser exited or is unresponsive; see its standard error")
     return int(json.loads(line)["drawn"])
 
 

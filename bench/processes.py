@@ -42,7 +42,7 @@ _MARKS = {
     "sluicemq": "sluicemq up",
     "admin": "administration",
 }
-"""What stands on a process's command line → what it is; the first that is found counts."""
+"""Command-line substring → process label; the first match wins."""
 
 
 def resident_bytes(pid: int) -> int:
@@ -51,7 +51,7 @@ def resident_bytes(pid: int) -> int:
 
 
 def proportional_bytes(pids: Iterable[int]) -> dict[str, int]:
-    """Proportional memory (PSS: what is shared counts by its share) of processes, by `name pid`."""
+    """The proportional set size (PSS) of each process, by `name pid`."""
     found = {}
     for pid in pids:
         try:
@@ -78,7 +78,7 @@ def tree_cpu_seconds(pid: int) -> float:
 
 
 def name_of(pid: int) -> str:
-    """What a process is, and its id: `gateway 4711`."""
+    """A process's label and id: `gateway 4711`."""
     try:
         process = psutil.Process(pid)
         words = process.cmdline()

@@ -17,7 +17,7 @@ from edge.mqtt.protocol import ProtocolVersion
 
 _INTERVAL = 0.05
 """Between two connects, or two publishes."""
-_PATIENCE = 60.0
+_TIMEOUT_SECONDS = 60.0
 _KEEP_ALIVE = 10
 """Shorter than the stall, so that the gateway must answer pings during it."""
 
@@ -56,7 +56,7 @@ async def puback_times(gateway: MqttAddress, count: int) -> list[float]:
     for _ in range(count):
         await asyncio.sleep(_INTERVAL)
         began_at = time.monotonic()
-        await asyncio.wait_for(client.publish("site/reading", bytes(256), 1), _PATIENCE)
+        await asyncio.wait_for(client.publish("site/reading", bytes(256), 1), _TIMEOUT_SECONDS)
         times.append(time.monotonic() - began_at)
     await client.disconnect()
     return times
@@ -92,7 +92,7 @@ class _Flow:
             missing.discard(int(message.payload))
 
         subscriber = await _connect(target, receive)
-        await asyncio.wait_for(subscriber.subscribe(Subscription(topic, 1)), _PATIENCE)
+        await asyncio.wait_for(subscriber.subscribe(Subscription(topic, 1)), _TIMEOUT_SECONDS)
         return cls(topic, await _connect(source), subscriber, missing)
 
     async def publish(self) -> None:
@@ -103,7 +103,7 @@ class _Flow:
 
     async def settle(self) -> None:
         """Wait for the missing messages; only briefly once a client has been disconnected."""
-        deadline = time.monotonic() + _PATIENCE
+        deadline = time.monotonic() + _TIMEOUT_SECONDS
         while self.missing and time.monotonic() < deadline:
             if self.publisher.ended.done() or self.subscriber.ended.done():
                 deadline = min(deadline, time.monotonic() + 5)
@@ -112,7 +112,7 @@ class _Flow:
 
 async def _connect(gateway: MqttAddress, on_message: OnMessage = lambda _message: None) -> Client:
     packet = Connect(uuid.uuid4().hex, ProtocolVersion.V3_1_1, keep_alive=_KEEP_ALIVE)
-    async with asyncio.timeout(_PATIENCE):
+    async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
             with suppress(ConnectionLostError):
                 return await Client.connect(gateway.host, gateway.port, packet, on_message)

@@ -38,7 +38,7 @@ def timed(frame: DataFrame) -> float:
 
 
 def main(bootstrap: str, folder: str, output: str, messages: str, by_python: str, prefix: str) -> None:
-    """Measure."""
+    """Time both table reads and the replay."""
     spark = SparkSession.builder.appName("sluicemq-bench").getOrCreate()
     spark.sparkContext.setLogLevel("ERROR")
     register_sources(spark)
@@ -47,7 +47,7 @@ def main(bootstrap: str, folder: str, output: str, messages: str, by_python: str
     part = encode_offsets(dict.fromkeys(range(partitions), int(by_python) // partitions))
     native = read_messages(Replay(spark, bootstrap, topics).messages())
     source = spark.read.format("mqtt_messages").option("kafka", bootstrap).option("topic_prefix", prefix)
-    timed(native.limit(10_000))  # The JVM compiles what it runs first.
+    timed(native.limit(10_000))  # JIT warm-up
     measured: dict[str, object] = {
         "native": timed(native),
         "python": timed(source.option("end", part).load()),

@@ -15,16 +15,16 @@ from kafkaio.clients import new_consumer, new_producer
 from kafkaio.offsets import from_end
 
 FILTER = "bench/stream/+"
-"""What the node has to be subscribed to."""
+"""The filter that the node must subscribe to."""
 TOPICS = 16
-"""As many, so that all partitions are used."""
+"""Enough to cover all partitions."""
 _STAMP = struct.Struct(">QQ")
-"""Which stream, which message."""
+"""Stream id and sequence number."""
 _PAYLOAD = 256
 
 
 class RoutedStream:
-    """Messages at a steady rate from the start of its block to its end, each timed by one clock, at both ends."""
+    """Sends messages at a steady rate within its block, and times both ends with one clock."""
 
     def __init__(self, bootstrap: str, topics: KafkaTopics, node: str, rate: float = 100.0) -> None:
         """Prepare; messages are routed to `node` if it is subscribed to `FILTER`.
@@ -64,11 +64,7 @@ class RoutedStream:
         self._consumer.close()
 
     def wait_first(self, seconds: float) -> None:
-        """Wait until the first message has arrived.
-
-        Raises:
-            RuntimeError: None did in so many seconds.
-        """
+        """Wait for the first message; raises `RuntimeError` on timeout."""
         if not self._first.wait(seconds):
             raise RuntimeError(f"the router routed nothing within {seconds:.0f} s")
 
@@ -101,6 +97,6 @@ class RoutedStream:
                 self.answered.setdefault(answer.generation, now)
                 continue
             mark, number = _STAMP.unpack_from(message.value() or b"")
-            if mark == self._mark:  # not what a stream before this one has left
+            if mark == self._mark:  # skip leftovers of an earlier stream
                 self.arrived.setdefault(number, now)
                 self._first.set()

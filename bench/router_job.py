@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import new_producer
@@ -53,7 +53,7 @@ class Job:
         return self._publishes().select(twice.alias("topic"), "key", "value", "headers")
 
     def route(self, hooks: Hooking | None = None, offsets: Mapping[int, int] | None = None) -> DataFrame:
-        """The router's plan; from these offsets on, of a stream that has no end, or of all that is there."""
+        """The router's plan: a real-time stream from `offsets`, or by default the whole log in bounded batches."""
         snapshots = self._folder / "snapshots"
         shapes = survey_table(self._bootstrap, self._topics, snapshots).shapes
         routes = (
@@ -69,7 +69,7 @@ class Job:
         return route(publishes, routes, ordered, self._topics, generation=1, hooks=hooks)
 
     def drain(self, records: Callable[[], DataFrame], checkpoint: str = "") -> tuple[float, str]:
-        """Write all that is there, available-now; returns the seconds it took and the checkpoint, to go on from."""
+        """Write the backlog with available-now; returns the elapsed seconds and the checkpoint."""
         checkpoint = checkpoint or str(self._folder / f"checkpoint-{next(_numbers)}")
         frame = records()
         began_at = time.monotonic()

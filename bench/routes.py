@@ -1,6 +1,6 @@
-"""Routes by the thousand or million: subscription records written straight into Kafka, for a node of their own.
+"""Writes subscription records in bulk directly to Kafka, for a synthetic node.
 
-The node's Kafka topic exists, as it would for a gateway, so the router takes its routes for live ones.
+The node's downlink exists, so the router treats its routes as live.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from kafkaio.clients import new_producer
 from kafkaio.producing import produce_blocking
 
 PARTITIONS = 2
-"""Of `tbmq.client.subscriptions`: contracts' default, which the embedded stack uses."""
+"""Partitions of `tbmq.client.subscriptions`; the default, which the embedded stack uses."""
 NODE = "bench"
 """The node that the routes belong to."""
 
 
 def mixed_filters(count: int) -> Iterator[str]:
-    """So many distinct filters as a fleet has them: most exact, some with a wildcard."""
+    """Distinct filters typical of a device fleet: mostly exact, some with a wildcard."""
     for number in range(count):
         device = f"fleet/{number // 500}/device/{number}"
         match number % 10:
@@ -43,7 +43,7 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
         How many were written.
 
     Raises:
-        RuntimeError: Kafka did not take all of them.
+        RuntimeError: Kafka did not accept all of them.
     """
     producer = new_producer(
         bootstrap,
@@ -78,13 +78,13 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
         if count % 1_000 == 0:
             producer.poll(0)
     if producer.flush(60) or refused:
-        raise RuntimeError(f"Kafka did not take all {count} routes: {refused[:1]}")
+        raise RuntimeError(f"Kafka did not accept all {count} routes: {refused[:1]}")
     return count
 
 
 @functools.cache
 def _value_around(node: str) -> tuple[bytes, bytes]:
-    """A record's value up to its filter and after it, since ten million are a minute less without JSON for each."""
+    """The encoded value before and after the filter. Skipping JSON encoding saves a minute per ten million."""
     place = "\N{PLACE OF INTEREST SIGN}"
     before, _, after = encode_value(SubscriptionRecord("", place, node)).partition(place.encode())
     return before, after

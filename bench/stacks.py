@@ -24,12 +24,12 @@ from bench.routes import NODE, create_node, mixed_filters, write_routes
 from contracts.kafka_topics import KafkaTopics
 
 PARTITIONS = 4
-"""Of `tbmq.msg.all`, as in the embedded stack."""
+"""Partitions of `tbmq.msg.all`, as in the embedded stack."""
 
 
 @contextmanager
 def stack_with_routes(folder: Path, routes: int, batch_seconds: int) -> Iterator[Stack]:
-    """The embedded stack with two gateways, and so many routes besides what clients subscribe."""
+    """The embedded stack with two gateways and `routes` synthetic routes."""
     with embedded_stack(StackOptions(folder, batch_seconds=batch_seconds, partitions=PARTITIONS)) as stack:
         topics = KafkaTopics()
         create_node(stack.kafka, topics)
@@ -39,7 +39,7 @@ def stack_with_routes(folder: Path, routes: int, batch_seconds: int) -> Iterator
 
 @contextmanager
 def large_stack(folder: Path, routes: int, batch_seconds: int, router_memory: str) -> Iterator[Stack]:
-    """The same with a router of more memory, and the routes there before it and the gateways start."""
+    """Kafka, two gateways and a router with a larger heap. The routes are written before they start."""
     topics = KafkaTopics()
     kafka_port, controller_port, *ports = free_ports(4)
     mqtt = [MqttAddress(f"gw{number}", LOOPBACK, port) for number, port in enumerate(ports, 1)]
@@ -99,11 +99,11 @@ class SinkStack:
         return self.supervisor.pid("sink")
 
     def pause(self) -> None:
-        """Let the sink stand still."""
+        """Suspend the sink."""
         self.supervisor.signal("sink", signal.SIGSTOP)
 
     def resume_and_time(self, wait: Callable[[], None]) -> float:
-        """Let it go on; returns the seconds until `wait` returns."""
+        """Resume the sink; returns the seconds until `wait` returns."""
         began_at = time.monotonic()
         self.supervisor.signal("sink", signal.SIGCONT)
         wait()
@@ -112,7 +112,7 @@ class SinkStack:
 
 @contextmanager
 def sink_stack(folder: Path) -> Iterator[SinkStack]:
-    """A sink as the embedded stack has it, ready, its log empty."""
+    """Run the embedded stack's sink on an empty log."""
     kafka_port, controller_port, store_port = free_ports(3)
     broker = KafkaBroker(folder / "kafka", kafka_port, controller_port)
     server = ValkeyServer(folder / "valkey", store_port)
@@ -132,7 +132,7 @@ def sink_stack(folder: Path) -> Iterator[SinkStack]:
 
 @dataclass(frozen=True)
 class KafkaAlone:
-    """Kafka with all Kafka topics, and nobody who uses them."""
+    """A Kafka broker with the cluster's topics and no other component."""
 
     bootstrap: str
     data: DataFolder
@@ -169,7 +169,7 @@ def kafka_alone(folder: Path) -> Iterator[KafkaAlone]:
 
 
 def with_memory(part: Part, memory: str) -> Part:
-    """A router with another heap than the default, such as `2g`."""
+    """The router with a custom heap size, such as `2g`."""
     program, *options = part.command
     return replace(part, command=[program, "--driver-memory", memory, *options])
 

@@ -32,14 +32,14 @@ def median(values: Iterable[float]) -> float:
 
 
 def spread(values: Sequence[float]) -> str:
-    """How far they scatter, for people: the middle half of them."""
+    """The interquartile range, as text."""
     low, high = percentile(values, 25), percentile(values, 75)
     return f"half of {len(values)} turns between {low:.1f} and {high:.1f}"
 
 
 @dataclass(frozen=True)
 class Sample:
-    """One message's way: when it was sent, and how long it took."""
+    """A message's send time and latency."""
 
     sent_at: float
     """Seconds, on the run's clock."""
@@ -49,7 +49,7 @@ class Sample:
 
 @dataclass(frozen=True)
 class Rollover:
-    """What one batch's end did to the messages sent around it."""
+    """The effect of one rollover on the messages sent around it."""
 
     at: float
     """Seconds, on the run's clock: when the batch was committed."""

@@ -1,4 +1,4 @@
-"""What the store of a stack has done and has, asked from outside: commands, memory, and how far it is in the log."""
+"""Inspects a stack's session store: command counts, memory and log position."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from stores import open_store
 
 _NOT_OPERATIONS = ("info", "ping", "hello", "client", "config", "select", "command")
 """Commands that neither read nor write what is stored."""
-_LOOK = 0.2
+_POLL_SECONDS = 0.2
 
 
 class StoreWatch:
-    """Looks at a Redis or Valkey store; also a context manager."""
+    """A connection to a Redis or Valkey store; also a context manager."""
 
     def __init__(self, store: str, kafka: str, topics: KafkaTopics | None = None) -> None:
-        """Look at the store with this URL, of a stack with this Kafka."""
+        """Connect to the store's URL and the stack's Kafka."""
         self._topic = (topics or KafkaTopics()).persisted
         self._server: Any = redis.Redis.from_url(store)
         self._store = open_store(store)
@@ -49,11 +49,7 @@ class StoreWatch:
         return self._offsets.ends(self._topic)
 
     def wait_until_stored(self, ends: dict[int, int], seconds: float) -> None:
-        """Wait until the store stands at these ends.
-
-        Raises:
-            RuntimeError: It does not in so many seconds.
-        """
+        """Wait until the store has reached these offsets; raises `RuntimeError` on timeout."""
         deadline = time.monotonic() + seconds
         behind = dict(ends)
         while behind:
@@ -64,7 +60,7 @@ class StoreWatch:
             if behind:
                 if time.monotonic() > deadline:
                     raise RuntimeError(f"the sink has not stored {behind} within {seconds:.0f} s")
-                time.sleep(_LOOK)  # It tells nobody how far it is.
+                time.sleep(_POLL_SECONDS)
 
 
 def difference(after: dict[str, int], before: dict[str, int]) -> dict[str, int]:

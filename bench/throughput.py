@@ -1,4 +1,4 @@
-"""Throughput: rounds of one measurement, ours and the peers' in turn, so that all see the same neighbours."""
+"""Measures throughput in rounds that alternate between brokers, so that machine noise affects all equally."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bench.statistics import median
 
 @dataclass(frozen=True)
 class Throughput:
-    """What the rounds gave for one broker."""
+    """One broker's results."""
 
     rates: list[float]
     """Messages a second, of each round."""
@@ -30,7 +30,7 @@ class Throughput:
 def measure_rounds(
     environment: Environment, brokers: dict[str, Broker], make_load: Callable[[Broker], object]
 ) -> dict[str, Throughput]:
-    """Measure each broker as often as the environment says."""
+    """Measure each broker for the configured number of rounds."""
     rounds: dict[str, list[Measured]] = {name: [] for name in brokers}
     for number in range(environment.rounds):
         for name, broker in brokers.items():

@@ -1,6 +1,6 @@
-"""Turns within one load: now nobody looks, now somebody does, so that a machine with neighbours does the same to both.
+"""Switches an observer on and off during one load, so that machine noise affects both states equally.
 
-Each turn of somebody stands between two of nobody, and is compared with the mean of these.
+Each observed turn is compared with the mean of the baseline turns before and after it.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from bench.load.recording import Moment, between
 from bench.observers import Observer
 
 SETTLE = 1.0
-"""Seconds of each turn that do not count: what was stopped catches up."""
+"""Seconds excluded from each turn while resumed processes catch up."""
 COUNTED = 5.0
-"""Seconds that do: the console's pages ask as often, so that each turn has one look of theirs."""
+"""Measured seconds per turn. This is the console's refresh interval, so each turn includes one refresh."""
 LONGEST_TURN = SETTLE + COUNTED + 0.6
-"""With what a tick may come late."""
+"""Allows for a late tick."""
 FIRST_AFTER = 10.0
-"""Seconds until the first turn: the load connects, which 500 subscribers take seconds to, and warms up."""
+"""Seconds before the first turn, for the load to connect its 500 subscribers and warm up."""
 
 
 class Turns:
-    """Has an observer look in every second turn; called by ticks, about twice a second."""
+    """Runs an observer in every second turn. Call `tick` about twice a second."""
 
     def __init__(self, observer: Observer, looks: int) -> None:
-        """So many turns of the observer, and one more of nobody."""
+        """Plan `looks` observed turns and `looks + 1` baseline turns."""
         self._observer = observer
         self._left = 2 * looks + 1
         self.seconds = FIRST_AFTER + self._left * LONGEST_TURN
@@ -35,10 +35,10 @@ class Turns:
         self._due_at = time.monotonic() + FIRST_AFTER
         self._is_looking = False
         self.begun_at: list[float] = []
-        """When each turn began, on the monotonic clock; the first is nobody's."""
+        """The monotonic start time of each turn; the first is a baseline."""
 
     def tick(self) -> None:
-        """Go on to the next turn, if it is time; else let the observer look, if it is its turn."""
+        """Start the next turn if it is due, and run the observer during its turns."""
         if time.monotonic() >= self._due_at and self._left:
             self._next()
         if self._is_looking:
@@ -58,7 +58,7 @@ class Turns:
 
 @dataclass(frozen=True)
 class Look:
-    """One turn of an observer, and the turns of nobody before and after it."""
+    """An observed turn and the baseline turns around it."""
 
     before: Measured
     seen: Measured
@@ -66,31 +66,27 @@ class Look:
 
     @property
     def cost(self) -> float:
-        """Percent of the rate that it takes."""
+        """The throughput loss, in percent."""
         return 100.0 * (1 - rate(self.seen) / self.rate_alone)
 
     @property
     def rate_alone(self) -> float:
-        """Messages a second without it."""
+        """The baseline's messages per second."""
         return (rate(self.before) + rate(self.after)) / 2
 
     def added(self, process: str) -> float:
-        """Percent that it adds to a process's CPU for a message."""
+        """The increase in a process's CPU per message, in percent."""
         alone = (cpu(self.before, process) + cpu(self.after, process)) / 2
         return 100.0 * (cpu(self.seen, process) / alone - 1)
 
     def cores(self, processes: str) -> float:
-        """Cores that all processes use whose names begin like this, while it looks."""
+        """Cores used during the observed turn by the processes with this name prefix."""
         used = (seconds for name, seconds in self.seen["cpu"].items() if name.startswith(processes))
         return float(sum(used)) / float(self.seen["seconds"])
 
 
 def looks(begun_at: Sequence[float], moments: Sequence[Moment]) -> list[Look]:
-    """What a load's recording says of each turn of the observer; without those that it does not have all of.
-
-    Raises:
-        RuntimeError: There is none.
-    """
+    """The observed turns that the recording covers completely; raises `RuntimeError` if there are none."""
     first, last = moments[0][0], moments[-1][0]
     turns = [
         between(moments, at + SETTLE, at + SETTLE + COUNTED)
@@ -103,7 +99,7 @@ def looks(begun_at: Sequence[float], moments: Sequence[Moment]) -> list[Look]:
         if before and seen and after and all(one["messages"] > 0 for one in (before, seen, after)):
             found.append(Look(before, seen, after))
     if not found:
-        raise RuntimeError("the load was not there while the observer took turns")
+        raise RuntimeError("the load was not running during the observer's turns")
     return found
 
 

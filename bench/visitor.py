@@ -1,7 +1,7 @@
-"""Somebody who has the console's overview open in a browser, as a process of its own that can be stopped.
+"""Keeps the console's overview open in a browser, in a separate process that can be paused.
 
-Arguments: the console's URL and a user's name; the first line on standard input is the password. It and each further
-one is answered with a line that says how often a chart was drawn so far. The end of the input is the end of the visit.
+Arguments: the console's URL and a user name. The first line on standard input is the password. Every line is answered
+with the number of chart redraws so far, and the process exits at the end of the input.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from playwright.sync_api import Page
 from bench.browser import PATIENCE_MS, chromium, log_in, running_chromium
 
 _WIDE = {"width": 1280, "height": 860}
-# Each chart is watched by itself: what one look changes in it comes as one call.
+# One observer per chart, so that a refresh counts once for each.
 _COUNT = """() => {
   window.drawn = 0;
   for (const chart of document.querySelectorAll(".chart"))
@@ -26,7 +26,7 @@ def main(url: str, name: str) -> None:
     """Open the overview, and leave it open."""
     program = chromium()
     if program is None:
-        sys.exit("There is no Chromium: Debian's package is called chromium.")
+        sys.exit("Chromium not found: install the Debian package chromium.")
     password = sys.stdin.readline().rstrip("\n")
     with running_chromium(program) as browser:
         context = browser.new_context(viewport=_WIDE)  # type: ignore[arg-type]  # its type is not public
@@ -35,14 +35,14 @@ def main(url: str, name: str) -> None:
         log_in(page, url, name, password)
         page.locator(".chart svg").first.wait_for()
         page.evaluate(_COUNT)
-        page.wait_for_function("window.drawn > 0")  # They are alive.
-        _tell(page)
+        page.wait_for_function("window.drawn > 0")  # the charts are updating
+        _report(page)
         for _ in sys.stdin:
-            _tell(page)
+            _report(page)
 
 
-def _tell(page: Page) -> None:
-    print(json.dumps({"drawn": page.evaluate("window.drawn")}), flush=True)  # noqa: T201 - whoever started it reads it
+def _report(page: Page) -> None:
+    print(json.dumps({"drawn": page.evaluate("window.drawn")}), flush=True)  # noqa: T201 - read by the parent
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The benches, one a module, each a function from the environment to a result."""
+"""The benchmarks: one module each, with a function from the environment to a result."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from bench.environment import Environment
 from bench.figures import Result
 
 BENCHES: dict[str, Callable[[Environment], Result]] = {
-    # In this order: those that want a quiet stack before those that leave a backlog behind.
+    # Those that need an idle stack run before those that leave a backlog.
     "latency": measure_latency,
     "persistent": measure_persistent,
     "gateway-scaling": measure_gateway_scaling,

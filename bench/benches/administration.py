@@ -1,4 +1,4 @@
-"""The administration with 100,000 sessions: how soon it knows them, what that takes, and how long a page takes."""
+"""The admin server with 100,000 sessions: load time, memory and request latency."""
 
 from __future__ import annotations
 
@@ -15,31 +15,31 @@ from contracts.kafka_topics import KafkaTopics
 
 _TOPICS = KafkaTopics("bench-administration")
 _REQUESTS = 100
-"""Of each kind in one round."""
+"""Per request type and round."""
 _LONGEST_MS = 300.0
 
 Params = dict[str, str | int | bool]
 
 
 def kinds(sessions: int) -> dict[str, tuple[str, Params]]:
-    """What is asked, by what it is called."""
+    """The requests, by label."""
     return {
         "first page": ("/clients", {}),
         "last page": ("/clients", {"offset": sessions - 100}),
         "search, few found": ("/clients", {"search": "device-0000"}),
         "search, all found": ("/clients", {"search": "DEVICE", "offset": sessions // 2}),
         "search by pattern": ("/clients", {"search": "plant-7/*-0*1"}),
-        "away, on one gateway": ("/clients", {"connected": False, "node": f"gw{NODES}"}),
-        "in order of time": ("/clients", {"sort": "connected_at_ms", "descending": True}),
+        "offline, on one gateway": ("/clients", {"connected": False, "node": f"gw{NODES}"}),
+        "sorted by connect time": ("/clients", {"sort": "connected_at_ms", "descending": True}),
         "subscriptions, by search": ("/subscriptions", {"search": "device-0000"}),
         "subscriptions, by topic": ("/subscriptions", {"topic": "news/today"}),
     }
 
 
 def measure_administration(environment: Environment) -> Result:
-    """Lists over 100,000 sessions and 200,000 subscriptions by HTTP, one request after the other."""
+    """Sequential HTTP list requests over 100,000 sessions and 200,000 subscriptions."""
     sessions = max(1_000, environment.million // 10)
-    result = Result("administration", f"The administration's API over {sessions:,} sessions")
+    result = Result("administration", f"The admin API over {sessions:,} sessions")
     environment.stop_stack()
     folder = environment.folder / "administration"
     with running_kafka(folder / "kafka") as (broker, _):
@@ -53,7 +53,7 @@ def measure_administration(environment: Environment) -> Result:
         with administration(broker.bootstrap, _TOPICS.prefix, folder) as full:
             view = full.wait_for(sessions)
             grown = resident_bytes(full.pid) - before
-            environment.tell("asking")
+            environment.tell("sending requests")
             took, cpu = _ask(environment, full, sessions)
             idle = _idle_cpu(full)
     for name, seconds in took.items():
@@ -63,11 +63,9 @@ def measure_administration(environment: Environment) -> Result:
         )  # fmt: skip
         result.figures.append(figure)
     result.figures += [
-        Figure(
-            "known after", view["loaded_in_ms"] / 1_000, "s", note="from the process's first look at Kafka"
-        ),
+        Figure("load time", view["loaded_in_ms"] / 1_000, "s", note="from the process's first Kafka request"),
         Figure("memory", grown / sessions, "B/session", note="two subscriptions each included"),
-        Figure("CPU when nobody asks", 100 * idle, "% of a core"),
+        Figure("CPU, idle", 100 * idle, "% of a core"),
     ]
     result.details = {"view": view, "seconds": took}
     return result
@@ -76,13 +74,13 @@ def measure_administration(environment: Environment) -> Result:
 def _ask(
     environment: Environment, api: Administration, sessions: int
 ) -> tuple[dict[str, list[float]], dict[str, float]]:
-    """Seconds of each request by kind, and CPU milliseconds of one; the kinds in turn."""
+    """By request type: each request's seconds, and the mean CPU milliseconds."""
     asked = kinds(sessions)
     took: dict[str, list[float]] = {name: [] for name in asked}
     cpu = dict.fromkeys(asked, 0.0)
     count = max(10, int(_REQUESTS * environment.scale))
     for path, params in asked.values():
-        api.seconds(path, params)  # the first one of a kind puts things in order
+        api.seconds(path, params)  # the first request builds the sort order
     for _ in range(environment.rounds):
         for name, (path, params) in asked.items():
             meter = CpuMeter({"api": api.pid})
@@ -92,7 +90,7 @@ def _ask(
 
 
 def _idle_cpu(api: Administration, seconds: float = 10.0) -> float:
-    """The share of a core that it takes to follow a cluster in which nothing happens."""
+    """The fraction of a core used to follow an idle cluster."""
     meter = CpuMeter({"api": api.pid})
     began_at = time.monotonic()
     time.sleep(seconds)

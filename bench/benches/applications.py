@@ -1,4 +1,4 @@
-"""Applications: ten thousand connected ones, with a Kafka topic each: threads, memory, CPU, how soon one hears."""
+"""10,000 connected APPLICATION clients, each with a Kafka topic: threads, memory, CPU and latency."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from bench.statistics import percentile
 
 _COUNT = 10_000
 _KAFKA_HEAP = 1024
-"""MiB, Kafka's own default: what it knows of ten thousand topics does not fit into the embedded one's."""
+"""MiB, Kafka's default. The embedded broker's smaller heap cannot hold 10,000 topics."""
 _SECONDS = 900.0
-"""Most of it is Kafka making ten thousand topics."""
+"""Mostly spent creating the topics."""
 
 
 def measure_applications(environment: Environment) -> Result:
@@ -44,7 +44,7 @@ def measure_applications(environment: Environment) -> Result:
             at_most(500.0),
             note=f"{found['threads_before']} before",
         ),
-        Figure("memory of the gateway for each", found["bytes"] / count / 1024, "KiB"),
+        Figure("gateway memory per client", found["bytes"] / count / 1024, "KiB"),
         Figure("CPU of the gateway, idle", 100 * idle["gateway"], "% of a core"),
         Figure("CPU of Kafka, idle", 100 * idle["kafka"], "% of a core"),
         Figure("first CONNECT and SUBSCRIBE, topic included", count / found["seconds"], "clients/s"),

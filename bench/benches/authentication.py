@@ -1,4 +1,4 @@
-"""Authentication: how many clients a second one gateway lets in, asking nobody, for passwords, and for certificates."""
+"""One gateway's connect rate with anonymous, password and certificate authentication."""
 
 from __future__ import annotations
 
@@ -15,41 +15,41 @@ from bench.stacks import KafkaAlone, kafka_alone
 from bench.statistics import median
 
 _VISITS = 6_000
-"""Of one measurement without TLS; amqtt, which takes minutes for them, has fewer."""
+"""Connects per measurement without TLS. amqtt gets fewer, because it would take minutes."""
 _FEWER = {"amqtt": 600}
 _PASSES = 6
-"""How often a client comes where the same come back: a sixth as many clients."""
+"""Connects per client in the reconnect cases, which use proportionally fewer clients."""
 _HANDSHAKES = 1_500
 _USERS = 200
-"""Passwords that are checked for the first time in a round: each takes a processor for 25 ms."""
+"""Uncached passwords per round; each check takes 25 ms of CPU."""
 _WARM_USERS, _WARM_VISITS = 4, 500
-"""What a new gateway gets before it is measured: it takes some seconds until it owns sessions, and who comes waits."""
+"""The warm-up load. Connects wait for a few seconds until a new gateway owns the session partitions."""
 _AT_ONCE = 500
 _SECONDS = 240.0
 
 
 @dataclass(frozen=True)
 class Row:
-    """One kind of visit, at all brokers."""
+    """One scenario, measured on every broker."""
 
     name: str
     target: Target | None = None
     note: str = ""
 
 
-_OPEN = Row("nobody asked, each client once", at_least(2_000.0))
-_OPEN_AGAIN = Row("nobody asked, the same clients again")
-_FIRST = Row("passwords, never seen before", note="an Argon2id check each")
-_KNOWN = Row("passwords, each client once", at_least(500.0), "users that came before")
-_KNOWN_AGAIN = Row("passwords, the same clients again")
+_OPEN = Row("anonymous, each client once", at_least(2_000.0))
+_OPEN_AGAIN = Row("anonymous, reconnecting clients")
+_FIRST = Row("passwords, uncached", note="an Argon2id check each")
+_KNOWN = Row("passwords, each client once", at_least(500.0), "cached passwords")
+_KNOWN_AGAIN = Row("passwords, reconnecting clients")
 _TLS = Row("certificates over TLS, each client once", at_least(150.0), "ECDSA P-256, full handshakes")
-_TLS_AGAIN = Row("certificates over TLS, the same clients again")
+_TLS_AGAIN = Row("certificates over TLS, reconnecting clients")
 
 Found = dict[Row, dict[str, list[Measured]]]
 
 
 def measure_authentication(environment: Environment) -> Result:
-    """Clients that connect and leave, 500 at a time, on one gateway with Kafka and nothing else."""
+    """Clients connect and disconnect, 500 at a time, on one gateway without the router."""
     result = Result("authentication", f"CONNECT → CONNACK, {_AT_ONCE} clients at a time, one gateway")
     environment.stop_stack()
     found: Found = {}
@@ -60,8 +60,10 @@ def measure_authentication(environment: Environment) -> Result:
     result.figures = [
         *(_rate(environment, row, brokers) for row, brokers in found.items()),
         *(_cpu(environment, row, found[row]) for row in (_OPEN, _KNOWN, _TLS)),
-        Figure("CPU of Kafka, nobody asked", _cpu_of("kafka", found[_OPEN][OURS]), "µs/CONNECT"),
-        Figure("CPU of the load generator, the same", _cpu_of("generator", found[_OPEN][OURS]), "µs/CONNECT"),
+        Figure("CPU of Kafka, anonymous", _cpu_of("kafka", found[_OPEN][OURS]), "µs/CONNECT"),
+        Figure(
+            "CPU of the load generator, anonymous", _cpu_of("generator", found[_OPEN][OURS]), "µs/CONNECT"
+        ),
         Figure("CPU of the load generator, TLS", _cpu_of("generator", found[_TLS][OURS]), "µs/CONNECT"),
     ]
     for row in (_OPEN, _KNOWN, _TLS):
@@ -107,16 +109,18 @@ def _measure_passwords(environment: Environment, kafka: KafkaAlone, found: Found
 def _measure_certificates(environment: Environment, kafka: KafkaAlone, found: Found) -> None:
     with certificate_brokers(kafka, environment.folder / "certificates") as (brokers, files):
         for broker in brokers.values():
-            run(_showing(files, _load(broker, "warm", _WARM_VISITS)), _SECONDS)
+            run(_with_certificate(files, _load(broker, "warm", _WARM_VISITS)), _SECONDS)
         for number in range(environment.rounds):
             for name, broker in brokers.items():
-                load = _showing(files, _load(broker, f"tls-{number}", _scaled(environment, _HANDSHAKES)))
+                load = _with_certificate(
+                    files, _load(broker, f"tls-{number}", _scaled(environment, _HANDSHAKES))
+                )
                 _measure(environment, found, _TLS, name, load)
                 _measure(environment, found, _TLS_AGAIN, name, _again(load))
 
 
 def _warm_up(environment: Environment, broker: Broker) -> None:
-    """Kafka's JVM compiles what it runs meanwhile: without this the first rows would pay for those behind them."""
+    """Let Kafka's JIT compiler finish, so that the first scenarios are not penalized."""
     environment.tell("warming up")
     for number in range(3):
         run(_load(broker, f"warm-{number}", _scaled(environment, _VISITS)), _SECONDS)
@@ -138,13 +142,13 @@ def _load(broker: Broker, prefix: str, clients: int) -> VisitsLoad:
     return VisitsLoad(broker.host, broker.ports[0], prefix, clients, watch=broker.processes, at_once=_AT_ONCE)
 
 
-def _showing(files: CertificateSet, load: VisitsLoad) -> VisitsLoad:
-    """The same over TLS, by clients that show a certificate."""
+def _with_certificate(files: CertificateSet, load: VisitsLoad) -> VisitsLoad:
+    """The same load over TLS, with client certificates."""
     return replace(load, authority=str(files.authority), certificate=str(files.client))
 
 
 def _again(load: VisitsLoad) -> VisitsLoad:
-    """As many visits, by fewer clients that come back."""
+    """The same number of connects, from fewer clients that reconnect."""
     return replace(
         load, prefix=f"{load.prefix}-again", clients=max(1, load.clients // _PASSES), passes=_PASSES
     )

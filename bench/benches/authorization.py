@@ -1,4 +1,4 @@
-"""Authorization: what it costs ingest that each publish is looked up in its client's rules."""
+"""The cost of checking each publish against its client's authorization rules."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from bench.statistics import median, spread
 from identity.answers import Rules
 
 _RULED, _FREE = 0, 1
-"""The users: who has rules, and who may do everything."""
+"""The user with rules, and the unrestricted one."""
 _TOPICS = 200
-"""Of each client in the second measurement: more than a gateway remembers of one."""
+"""Topics per client in the second measurement; more than the gateway caches per client."""
 _TURNS = 10
-"""Of each kind for each round of the run: what is looked for is a small difference."""
+"""Turns per user and round; many, because the difference is small."""
 _LIMIT = 5.0
 
 RULES = Rules(
@@ -45,7 +45,7 @@ Turns = dict[int, list[Measured]]
 
 
 def measure_authorization(environment: Environment) -> Result:
-    """Ingest by clients with rules and by clients without, in turn, on one gateway with Kafka and nothing else."""
+    """Ingest with and without authorization rules, alternating, on one gateway without the router."""
     result = Result("authorization", "PUBLISH QoS 1 → PUBACK, 256 B, with rules and without, one gateway")
     environment.stop_stack()
     few: dict[str, Turns] = {}
@@ -54,7 +54,7 @@ def measure_authorization(environment: Environment) -> Result:
         password_brokers(kafka, environment.folder / "ruled", 2, RULES, ACL) as ruled,
         password_brokers(kafka, environment.folder / "free", 2, node="gw4") as free,
     ):
-        # Ours holds both users on one gateway; the peer's rules are for everybody, so it is there twice.
+        # One gateway serves both users. The peer's ACL file applies to all users, so it needs two instances.
         brokers = {name: (ruled[name], ruled[name] if name == OURS else free[name]) for name in ruled}
         for name, pair in brokers.items():
             few[name] = _measure(environment, name, pair, 1)
@@ -78,7 +78,7 @@ def _measure(environment: Environment, name: str, pair: tuple[Broker, Broker], t
         topics=topics,
         watch=(ruled.processes, free.processes),
     )
-    environment.tell(f"{name}, {topics} topics a client: {load.turns} turns each")
+    environment.tell(f"{name}, {topics} topics per client: {load.turns} turns each")
     kinds = run(load, 120 + 5.0 * load.turns * load.seconds)["kinds"]
     turns = {_RULED: kinds[0], _FREE: kinds[1]}
     environment.tell(f"{name}: rules cost {median(_costs(turns)):.1f} % of the rate")
@@ -91,24 +91,24 @@ def _figures(environment: Environment, few: dict[str, Turns], many: Turns) -> li
     free = {name: _rate(found[_FREE]) for name, found in few.items()}
     costs = {name: median(_costs(found)) for name, found in few.items()}
     added = {name: median(_added(name, found)) for name, found in few.items()}
-    lasting, lasting_added = _costs(many), _added(OURS, many)
+    many_costs, many_added = _costs(many), _added(OURS, many)
     return [
         Figure("acknowledged, with rules", rates[OURS], "msg/s", None, beside(rates)),
         Figure("acknowledged, without", free[OURS], "msg/s", None, beside(free)),
         Figure(
-            "what rules cost", costs[OURS], "% of the rate", at_most(_LIMIT), beside(costs), spread(_costs(few[OURS])),
+            "rule overhead", costs[OURS], "% of the rate", at_most(_LIMIT), beside(costs), spread(_costs(few[OURS])),
         ),
         Figure(
-            "CPU of the gateway that rules add", added[OURS], "%", at_most(_LIMIT), beside(added),
+            "added gateway CPU", added[OURS], "%", at_most(_LIMIT), beside(added),
             spread(_added(OURS, few[OURS])),
         ),
         Figure(
-            f"what rules cost, {_TOPICS} topics a client", median(lasting), "% of the rate", at_most(_LIMIT),
-            note=spread(lasting),
+            f"rule overhead, {_TOPICS} topics per client", median(many_costs), "% of the rate", at_most(_LIMIT),
+            note=spread(many_costs),
         ),
         Figure(
-            f"CPU of the gateway that they add, {_TOPICS} topics a client", median(lasting_added), "%",
-            at_most(_LIMIT), note=spread(lasting_added),
+            f"added gateway CPU, {_TOPICS} topics per client", median(many_added), "%",
+            at_most(_LIMIT), note=spread(many_added),
         ),
     ]  # fmt: skip
 
@@ -123,12 +123,12 @@ def _cost(ruled: Measured, free: Measured) -> float:
 
 
 def _costs(found: Turns) -> list[float]:
-    """Of each pair of turns."""
+    """The throughput loss in each pair of turns."""
     return [_cost(*pair) for pair in zip(found[_RULED], found[_FREE], strict=True)]
 
 
 def _added(process: str, found: Turns) -> list[float]:
-    """Percent of the process's CPU for a message without rules, of each pair of turns."""
+    """The percentage of CPU per message that rules add, in each pair of turns."""
 
     def cpu(measured: Measured) -> float:
         used: float = measured["cpu"][process]

@@ -1,4 +1,4 @@
-"""Connections: memory of idle ones, the rate at which they come in, and SUBSCRIBE → SUBACK."""
+"""Memory per idle connection, connect rate, and SUBSCRIBE → SUBACK latency."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FEWER = {"amqtt": 1_000}
 
 
 def measure_connections(environment: Environment) -> Result:
-    """10,000 idle connections on one gateway, with clean sessions, and again with sessions that outlive them."""
+    """10,000 idle connections on one gateway, with clean and with persistent sessions."""
     result = Result("connections", f"{_COUNT:,} idle connections on one gateway")
     idle: dict[str, list[Measured]] = {}
     persistent: dict[str, list[Measured]] = {}
@@ -34,7 +34,7 @@ def measure_connections(environment: Environment) -> Result:
                 if name == OURS:
                     raise
                 environment.tell(f"{name} failed: {error}")
-    # Of the first round: later ones find the memory that earlier ones gave back to the process, and need no more.
+    # First round only: later rounds reuse freed memory.
     memory = {name: found[0]["bytes"] / found[0]["connections"] / 1024 for name, found in idle.items()}
     rates, kept_rates = _rates(idle), _rates(persistent)
     half = {name: percentile(times, 50) * 1e3 for name, times in subacks.items()}

@@ -13,7 +13,7 @@ _TARGET = 100_000.0
 
 
 def measure_fanout(environment: Environment) -> Result:
-    """As many deliveries as one gateway makes."""
+    """One gateway's maximum delivery rate."""
     result = Result("fanout", "Fan-out to 500 subscribers, QoS 0, 64 B, one gateway")
 
     def load(broker: Broker) -> FanoutLoad:

@@ -15,7 +15,7 @@ from bench.statistics import median
 from bench.store_watch import StoreWatch
 
 _MESSAGES = 30_000
-_PATIENCE = 120.0
+_TIMEOUT_SECONDS = 120.0
 
 Costs = dict[str, float]
 """CPU microseconds per message, by process."""
@@ -52,7 +52,7 @@ def measure_gateway_scaling(environment: Environment) -> Result:
 
 def _await_rebalance(gateways: Sequence[MqttAddress]) -> None:
     """A small load completes only when its partitions have owners again."""
-    run(_load(gateways, 1_200), _PATIENCE)
+    run(_load(gateways, 1_200), _TIMEOUT_SECONDS)
 
 
 def _load(gateways: Sequence[MqttAddress], messages: int) -> PairsLoad:
@@ -66,9 +66,11 @@ def _costs(environment: Environment, used: Sequence[MqttAddress], extra: Mapping
     roots = [*map(stack.pid, stack.supervisor.names), *extra.values()]
     with StoreWatch(stack.store, stack.kafka) as watch:
         meter = CpuMeter({name_of(pid): pid for root in roots for pid in tree(root)})
-        messages = run(_load(used, int(_MESSAGES * environment.scale)), _PATIENCE)["messages"]
+        messages = run(_load(used, int(_MESSAGES * environment.scale)), _TIMEOUT_SECONDS)["messages"]
         # The last offset may be a transaction marker, which the sink never sees.
-        watch.wait_until_stored({number: max(0, end - 1) for number, end in watch.ends().items()}, _PATIENCE)
+        watch.wait_until_stored(
+            {number: max(0, end - 1) for number, end in watch.ends().items()}, _TIMEOUT_SECONDS
+        )
         return {name: seconds / messages * 1e6 for name, seconds in meter.seconds().items()}
 
 

@@ -1,4 +1,4 @@
-"""What hooks cost the router: a filter in SQL, a function with a lookup, a rule, each beside a router without any."""
+"""The router's overhead for an SQL filter, a function with a lookup, and a rule, compared with no hooks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bench.statistics import median, percentile
 
 _ROUTES = 1_000
 _ALARMS = ("alarm/#", NODES[1])
-"""Whoever wants what the rule makes."""
+"""The route for the rule's output."""
 _NAMES = {
     NONE: "none",
     "filter.toml": "SQL filter",
@@ -57,15 +57,15 @@ def measure_hooks(environment: Environment) -> Result:
     for name, of in found.items():
         more = "" if name == _NAMES[NONE] else f"{cpu[name] - cpu[_NAMES[NONE]]:+.1f} against none"
         result.figures += [
-            Figure(f"{name}: a backlog", rates[name], "msg/s", note="without each run's fixed time"),
-            Figure(f"{name}: the JVM's CPU", cpu[name], "µs a message", note=more),
+            Figure(f"{name}: throughput", rates[name], "msg/s", note="without each run's fixed time"),
+            Figure(f"{name}: the JVM's CPU", cpu[name], "µs/msg", note=more),
             *(
                 Figure(f"{name}: Kafka to Kafka, p{share:g}", percentile(of["latencies"], share) * 1e3, "ms")
                 for share in (50.0, 99.0)
             ),
         ]
     result.plots = [
-        Bars("CPU of the router's JVM by hook", "µs a message", cpu),
+        Bars("CPU of the router's JVM by hook", "µs/msg", cpu),
         Percentiles(
             "Latency through the router by hook", {name: of["latencies"] for name, of in found.items()}
         ),

@@ -13,7 +13,7 @@ _PAUSED = f"{OURS}, router paused"
 
 
 def measure_ingest(environment: Environment) -> Result:
-    """As many as one gateway takes; once more with the router stopped, which shares the machine with it otherwise."""
+    """One gateway's maximum publish rate, with the router running and with it paused."""
     result = Result("ingest", "PUBLISH QoS 1 → PUBACK, 256 B, one gateway")
 
     def load(broker: Broker) -> IngestLoad:
@@ -23,7 +23,7 @@ def measure_ingest(environment: Environment) -> Result:
     stack = environment.stack()
     stack.pause("router")
     try:
-        environment.tell("with the router stopped, so that the cores are the gateway's and Kafka's")
+        environment.tell("repeating with the router paused")
         found[_PAUSED] = measure_rounds(environment, {OURS: environment.ours()}, load)[OURS]
     finally:
         stack.resume("router")
@@ -42,5 +42,5 @@ def measure_ingest(environment: Environment) -> Result:
 
 
 def broker_cpu(found: dict[str, Throughput]) -> dict[str, float]:
-    """CPU a message of each peer's own process."""
+    """Each peer's CPU per message."""
     return {name: throughput.cpu[name] for name, throughput in found.items() if name in throughput.cpu}

@@ -16,7 +16,7 @@ from bench.statistics import percentile
 
 _CONNECTIONS = 500
 _SECONDS = 2.0 * BATCH_SECONDS
-"""Of one run: in each, a rollover or two falls out of the count."""
+"""Per run; this spans a rollover or two, which are excluded."""
 _WARM_UP = 5.0
 
 
@@ -58,15 +58,15 @@ def measure_junk(environment: Environment) -> Result:
             "ms",
             None,
             environment.beside(cpu),
-            "of ours: of the gateway that is sent it",
+            "for SluiceMQ, the receiving gateway only",
         ),
         Figure(
-            "junk connections that it ended itself",
+            "junk connections closed by the broker",
             _share(junk[OURS]),
             "%",
             None,
             environment.beside({name: _share(one) for name, one in junk.items()}),
-            "half a packet may wait for its rest, up to the connect timeout or the keep alive",
+            "a partial packet can keep a connection open until the connect timeout or the keep alive",
         ),
     ]
     curves = {f"{name}, quiet": run.all for name, run in quiet.items()}
@@ -91,7 +91,7 @@ def _beside_junk(broker: Broker, seconds: float, watch: RolloverWatch | None) ->
 def _figure(
     environment: Environment, name: str, runs: dict[str, LatencyRun], share: float, limit: float | None = None
 ) -> Figure:
-    """A percentile, ours of what fell inside a batch."""
+    """A latency percentile, excluding SluiceMQ's rollovers."""
     found = {
         broker: percentile(run.inside if broker == OURS and run.inside else run.all, share) * 1e3
         for broker, run in runs.items()
@@ -110,8 +110,8 @@ def _share(junk: Measured) -> float:
 
 
 def _cpu_of_each(broker: Broker, quiet: Measured, junk: Measured) -> float:
-    """Milliseconds that the process which serves the first port used for a connection, beyond what it used without."""
+    """The CPU milliseconds that each junk connection adds to the process serving the first port."""
     name = next(name for name, pid in broker.processes.items() if pid == broker.pid)
-    # Both were read over the warm-up and what is measured.
+    # Both readings include the warm-up.
     spent = junk["cpu"][name] - quiet["cpu"][name]
     return 1e3 * float(spent) / max(1, int(junk["opened"]))

@@ -1,4 +1,4 @@
-"""Latency end to end at a steady rate, QoS 1, from one gateway to another; the rollover of batches on its own."""
+"""End-to-end QoS 1 latency between two gateways at a steady rate, with rollovers reported separately."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ from bench.rollovers import RolloverWatch
 from bench.statistics import Rollover, Sample, around, inside, median, percentile
 
 BEFORE, AFTER = 1.5, 6.0
-"""Seconds before and after it was written down that count as a rollover: from the markers through the generation that
-ends, until the next one has caught up."""
+"""A rollover's window, in seconds around its record: from the old generation's markers until the new one catches up."""
 UNTIL_IN_THE_TABLE = 1.5 * BATCH_SECONDS
 """Seconds before measuring: until the router's table has the subscription, its messages are routed in-band."""
 _PEER_SECONDS = 10.0
@@ -24,7 +23,7 @@ _PEER_SECONDS = 10.0
 
 @dataclass(frozen=True)
 class LatencyRun:
-    """One run, taken apart."""
+    """One run's samples, split into rollovers and the time between them."""
 
     samples: list[Sample]
     commits: list[float]
@@ -39,7 +38,7 @@ class LatencyRun:
 
 
 def measuring_seconds(rollovers: int, batch_seconds: float, after: float) -> float:
-    """How long to measure for so many rollovers, each of which is over within `after` seconds."""
+    """The run length for this many rollovers, each lasting at most `after` seconds."""
     return rollovers * (batch_seconds + after) + 10.0
 
 
@@ -52,7 +51,7 @@ def run_latency(
     after: float = AFTER,
     is_persistent: bool = False,
 ) -> LatencyRun:
-    """Run the generator on a broker; `watch` tells of rollovers where there are any."""
+    """Run the generator on a broker; `watch` detects its rollovers, if it has any."""
     load = LatencyLoad(
         broker.host,
         broker.ports[0],
@@ -88,7 +87,7 @@ def run_peers(
 
 
 def details(run: LatencyRun) -> dict[str, Any]:
-    """What helps to judge a run."""
+    """A run's percentiles and counters, for the JSON report."""
     shares = (50.0, 90.0, 99.0, 99.9, 100.0)
     found: dict[str, Any] = {
         f"{name}_ms": {f"p{share:g}": percentile(values, share) * 1e3 for share in shares}
@@ -107,7 +106,7 @@ def all_details(ours: LatencyRun, peers: dict[str, LatencyRun | None]) -> dict[s
 
 
 def curves(ours: LatencyRun, peers: dict[str, LatencyRun | None]) -> dict[str, list[float]]:
-    """What a plot of percentiles shows."""
+    """The curves of the percentile plot."""
     drawn = {f"{OURS}, all": ours.all, f"{OURS}, inside a batch": ours.inside}
     return drawn | {name: run.all for name, run in peers.items() if run}
 
@@ -144,7 +143,9 @@ def inside_figures(
 def rollover_figure(run: LatencyRun, routes: int, limit: float) -> Figure:
     """The pause at a rollover."""
     pauses = [rollover.pause for rollover in run.rollovers]
-    note = f"longest {max(pauses):.2f} s of {len(pauses)}" if pauses else "no rollover fell into the run"
+    note = (
+        f"longest {max(pauses):.2f} s of {len(pauses)}" if pauses else "no rollover occurred during the run"
+    )
     return Figure(
         f"pause at a rollover, {routes:,} routes",
         median(pauses) if pauses else None,
@@ -156,7 +157,7 @@ def rollover_figure(run: LatencyRun, routes: int, limit: float) -> Figure:
 
 
 def measure_latency(environment: Environment) -> Result:
-    """200 messages a second over ten rollovers; the peers on their one broker."""
+    """End-to-end latency at 200 messages a second, over ten rollovers."""
     result = Result("latency", "Latency end to end, 200 msg/s of 256 B, QoS 1")
     broker = environment.ours()
     seconds = measuring_seconds(environment.rollovers, BATCH_SECONDS, AFTER)
@@ -174,7 +175,7 @@ def measure_latency(environment: Environment) -> Result:
             {name: percentile(peer.all, 99.9) * 1e3 if peer else None for name, peer in peers.items()},
         ),
         faults("messages lost", ours, peers, "lost"),
-        faults("messages twice", ours, peers, "repeated"),
+        faults("messages duplicated", ours, peers, "repeated"),
         faults("messages out of order", ours, peers, "disordered"),
     ]
     result.plots = [

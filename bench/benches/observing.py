@@ -1,4 +1,4 @@
-"""Observing: what it costs ingest and delivery that somebody looks all the time."""
+"""The overhead of continuous monitoring on ingest and delivery."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from bench.statistics import median, spread
 from bench.turns import Look, Turns, looks, rate
 
 _LIMIT = 3.0
-"""Percent that an observer may cost."""
+"""The allowed overhead, in percent."""
 _GATEWAY = "gw1"
 _WARM_UP = 15.0
-"""Seconds of each load before anything is measured: JVMs compile what they run."""
-_PATIENCE = 120.0
+"""Seconds of each load before measuring, for JIT compilation."""
+_TIMEOUT_SECONDS = 120.0
 
 
 @dataclass(frozen=True)
 class _Kind:
-    """A kind of load, and how many turns of an observer a round has: what is looked for is a small difference."""
+    """A load, and the observer's turns per round: several, because the difference is small."""
 
     make: Callable[[Broker, float, Mapping[str, int]], object]
     turns: int
@@ -51,19 +51,19 @@ Found = dict[str, dict[str, list[Look]]]
 
 
 def measure_observing(environment: Environment) -> Result:
-    """Ingest and fan-out while nobody looks and while somebody does, in turns of seconds within one run."""
-    result = Result("observing", "PUBLISH QoS 1 → PUBACK, and fan-out to 500, while somebody looks")
+    """Ingest and fan-out with and without monitoring, alternating every few seconds."""
+    result = Result("observing", "PUBLISH QoS 1 → PUBACK, and fan-out to 500, under monitoring")
     environment.stop_stack()
-    # As `sluicemq up` has it, with the router's own generations, so that few of them end within a turn.
+    # The default rollover interval, as in `sluicemq up`, so that few turns contain a rollover.
     options = StackOptions(environment.folder / "observing", partitions=PARTITIONS, administration=True)
-    environment.tell("starting a stack with its administration")
+    environment.tell("starting a stack with the admin server")
     with embedded_stack(options) as stack:
         for part in (ADMINISTRATION, "sink"):
             stack.wait_ready(part)
         found = {name: _measure(environment, stack, name) for name in _KINDS}
     for name, observed in found.items():
         result.figures += _figures(name, observed)
-    result.plots = [Bars(result.title, "% of the rate when nobody looks", _shares(found), 100 - _LIMIT)]
+    result.plots = [Bars(result.title, "% of the rate without monitoring", _shares(found), 100 - _LIMIT)]
     result.details = {
         name: {who: [_detail(look) for look in turns] for who, turns in observed.items()}
         for name, observed in found.items()
@@ -74,13 +74,13 @@ def measure_observing(environment: Environment) -> Result:
 def _measure(environment: Environment, stack: Stack, name: str) -> dict[str, list[Look]]:
     broker, kind = broker_of(stack), _KINDS[name]
     environment.tell(f"{name}: warming up")
-    run(kind.make(broker, _WARM_UP, {}), _WARM_UP + _PATIENCE)
+    run(kind.make(broker, _WARM_UP, {}), _WARM_UP + _TIMEOUT_SECONDS)
     observed = {}
     for who, observing in OBSERVERS.items():
         with observing(stack) as observer:
             turns = Turns(observer, max(2, round(kind.turns * environment.rounds * environment.scale)))
             load = kind.make(broker, turns.seconds, {**broker.processes, **observer.processes})
-            recorded = run(load, turns.seconds + _PATIENCE, turns.tick)
+            recorded = run(load, turns.seconds + _TIMEOUT_SECONDS, turns.tick)
         observed[who] = looks(turns.begun_at, recorded["moments"])
         environment.tell(f"{name}: {who} costs {_cost(observed[who]):.1f} % of the rate")
     return observed
@@ -96,18 +96,18 @@ def _figures(name: str, observed: dict[str, list[Look]]) -> list[Figure]:
                 f"{name}, {who}", median(rate(look.seen) for look in turns), "msg/s",
                 note=f"{median(look.rate_alone for look in turns):,.0f} before and after",
             ),
-            Figure(f"{name}: what {who} costs", _cost(turns), "% of the rate", at_most(_LIMIT), note=spread(costs)),
+            Figure(f"{name}: overhead of {who}", _cost(turns), "% of the rate", at_most(_LIMIT), note=spread(costs)),
             Figure(
-                f"{name}: CPU of the gateway that {who} adds", median(added), "% a message", at_most(_LIMIT),
+                f"{name}: gateway CPU added by {who}", median(added), "% per message", at_most(_LIMIT),
                 note=spread(added),
             ),
         ]  # fmt: skip
         if who == CONSOLE:
             figures += [
-                Figure(f"{name}: CPU of the administration", _percent(turns, ADMINISTRATION), "% of a core"),
+                Figure(f"{name}: CPU of the admin server", _percent(turns, ADMINISTRATION), "% of a core"),
                 Figure(
                     f"{name}: CPU of the browser", _percent(turns, BROWSER), "% of a core",
-                    note="on the same cores, so that its share is in the cost",
+                    note="on the same cores, so it is included in the overhead",
                 ),
             ]  # fmt: skip
     return figures
@@ -122,7 +122,7 @@ def _percent(turns: list[Look], processes: str) -> float:
 
 
 def _shares(found: Found) -> dict[str, float]:
-    """Percent of the rate that remains: each observer had neighbouring turns of its own to be compared with."""
+    """Each observer's throughput as a percentage of that in its adjacent baseline turns."""
     return {
         f"{name}, {who}": 100 - _cost(turns)
         for name, observed in found.items()

@@ -1,4 +1,4 @@
-"""Many sessions that are away: how fast the sink stores their messages, and how much room these take."""
+"""Many offline sessions: the sink's write rate and the store's size."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def measure_offline(environment: Environment) -> Result:
     """100,000 sessions with 10 messages each, written straight to the log, which the sink then stores."""
     sessions = environment.million // 10
     messages = sessions * _EACH
-    result = Result("offline", f"{sessions:,} sessions that are away, {_EACH} messages of {_PAYLOAD} B each")
+    result = Result("offline", f"{sessions:,} offline sessions, {_EACH} messages of {_PAYLOAD} B each")
     environment.stop_stack()
     with sink_stack(environment.folder / "offline") as stack, StoreWatch(stack.store, stack.kafka) as watch:
         empty = watch.used_bytes()
         stack.pause()
-        environment.tell(f"writing {messages:,} messages while the sink stands still")
+        environment.tell(f"writing {messages:,} messages while the sink is paused")
         try:
             write_messages(stack, sessions, _EACH)
         finally:
@@ -49,15 +49,15 @@ def measure_offline(environment: Environment) -> Result:
         ),
         Figure("CPU of the sink", cpu * 1e6 / messages, "µs/msg"),
         Figure("memory of the sink while it stores (PSS)", memory / 2**20, "MiB"),
-        Figure("store, in memory", size / messages, "bytes/msg", note=f"{size / 2**20:,.0f} MiB in all"),
-        Figure("store, on disk", files / messages, "bytes/msg", note=f"{files / 2**20:,.0f} MiB in all"),
+        Figure("store, in memory", size / messages, "bytes/msg", note=f"{size / 2**20:,.0f} MiB in total"),
+        Figure("store, on disk", files / messages, "bytes/msg", note=f"{files / 2**20:,.0f} MiB in total"),
     ]
     result.details = {"seconds": seconds, "messages": messages, "cpu_seconds": cpu}
     return result
 
 
 def records(sessions: int, each: int, publish: Headers) -> Iterator[tuple[bytes, Headers]]:
-    """Keys and headers as the router would write them: each session's messages ascend at the source, none repeats."""
+    """Keys and headers as the router writes them, with unique, ascending source offsets."""
     for source in range(sessions * each):
         number = source % sessions
         place = f"fleet/{number}/state".encode()
@@ -66,11 +66,7 @@ def records(sessions: int, each: int, publish: Headers) -> Iterator[tuple[bytes,
 
 
 def write_messages(stack: SinkStack, sessions: int, each: int) -> None:
-    """Write all of them.
-
-    Raises:
-        RuntimeError: Kafka did not take all of them.
-    """
+    """Write the messages to the persisted log; raises `RuntimeError` on timeout."""
     producer = new_producer(
         stack.kafka, {"enable.idempotence": False, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
     )
@@ -84,4 +80,4 @@ def write_messages(stack: SinkStack, sessions: int, each: int) -> None:
         if count % 1_000 == 0:
             producer.poll(0)
     if producer.flush(120):
-        raise RuntimeError("Kafka did not take all messages")
+        raise RuntimeError("timed out writing the messages to Kafka")

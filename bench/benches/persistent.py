@@ -1,4 +1,4 @@
-"""A persistent subscriber that is connected: latency, what it costs the store, and how much it can be sent."""
+"""A connected persistent subscriber: latency, store operations and throughput."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _DELIVERIES = 10_000.0
 
 
 def measure_persistent(environment: Environment) -> Result:
-    """One persistent subscriber, online: 200 messages a second, then 20,000 as fast as they go."""
+    """One connected persistent subscriber: 200 messages a second, then a burst of 20,000."""
     result = Result("persistent", "A persistent subscriber that is online, QoS 1, 256 B")
     contenders = environment.contenders()
     stack = environment.stack()
@@ -45,7 +45,7 @@ def measure_persistent(environment: Environment) -> Result:
         Figure(
             f"p99 with the rollovers of batches of {BATCH_SECONDS} s", percentile(ours.all, 99.0) * 1e3, "ms"
         ),
-        faults("lost, twice or out of order", ours, peers, "lost", "repeated", "disordered"),
+        faults("lost, duplicated or out of order", ours, peers, "lost", "repeated", "disordered"),
         _operations(commands, ours.measured["sent"]),
         *_burst_figures(environment, bursts),
     ]
@@ -79,7 +79,7 @@ def _burst_figures(environment: Environment, found: dict[str, Throughput]) -> li
     lost = {name: float(sum(one["lost"] for one in t.rounds)) for name, t in found.items()}
     ours, beside = found[OURS], environment.beside
     return [
-        Figure("delivered, all at once", rates[OURS], "msg/s", at_least(_DELIVERIES), beside(rates)),
+        Figure("burst delivery", rates[OURS], "msg/s", at_least(_DELIVERIES), beside(rates)),
         Figure("CPU of the subscriber's gateway", ours.cpu["gw2"], "µs/msg"),
         Figure("CPU of Kafka", ours.cpu["kafka"], "µs/msg"),
         Figure("CPU of the router", ours.cpu["router"], "µs/msg"),

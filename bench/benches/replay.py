@@ -1,4 +1,4 @@
-"""A replay into Kafka topics: its rate, its memory, and what messages cost as a table."""
+"""A replay's throughput and memory, and the cost of reading messages as a table."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from bench.statistics import median
 
 _ROUTES = 1_000
 _SECONDS_TO_START, _SLOWEST = 300.0, 4_000
-"""How long the job may take: for a start, and for each so many messages a second more, on a machine that is busy."""
+"""The job's timeout on a busy machine: startup seconds, and the lowest rate in messages per second."""
 _PYTHON_SHARE = 20
-"""One message in so many is read by Python, too: more would say no more and take minutes."""
+"""The Python data source reads one message in this many; all of them would take minutes."""
 
 
 def measure_replay(environment: Environment) -> Result:
-    """Five million messages (--messages) of 256 B, each for two nodes, replayed by the table as of now."""
+    """Replay five million messages (--messages) of 256 B, each for two nodes, with the current table."""
     messages = int(environment.messages * environment.scale)
     result = Result("replay", f"A replay of {messages:,} messages, 256 B, fan-out 2, {_ROUTES:,} routes")
     environment.stop_stack()
@@ -40,7 +40,7 @@ def measure_replay(environment: Environment) -> Result:
         "as a table, Python": by_python / measured["python"],
     }
     result.figures = [
-        Figure("replayed", rates["replayed"], "msg/s", note="with the pass that finds where it leads"),
+        Figure("replayed", rates["replayed"], "msg/s", note="including the scan for destination topics"),
         Figure(
             "JVM, middle of the replay", median(sizes[: half + 1]), "MiB", note="median of its first half"
         ),
@@ -55,20 +55,19 @@ def measure_replay(environment: Environment) -> Result:
 
 
 def _growth(alive: list[float]) -> list[Figure]:
-    """What is alive on the heap, early and late in the replay; nothing where there were not enough collections.
+    """The live heap early and late in the replay; empty if there were too few collections.
 
-    A collection leaves the messages that are under way at that moment, which come and go; what stays is told by the
-    least of several.
+    In-flight messages survive a collection, so the minimum over several estimates the retained size.
     """
     if len(alive) < 4:
         return []
     quarter = len(alive) // 4
-    # Its first collections meet a query that has only begun.
+    # Skip the first quarter, in which the query is starting.
     early, late = min(alive[quarter : 2 * quarter]), min(alive[-quarter:])
     return [
         Figure(
-            "alive on its heap, end of the replay", late, "MiB",
-            note=f"the least that one of {quarter} collections left; all {len(alive)}: up to {max(alive):.0f}",
+            "live heap, end of the replay", late, "MiB",
+            note=f"minimum of {quarter} collections; maximum of all {len(alive)}: {max(alive):.0f}",
         ),
         Figure("the same, last quarter against second", late / early, "×", at_most(1.2)),
     ]  # fmt: skip

@@ -11,10 +11,10 @@ from bench.statistics import median, percentile
 
 _COUNT = 100_000
 _PEERS = (OURS, "mosquitto")
-"""amqtt looks at every retained message for every subscription: it would take the run's time for itself."""
+"""amqtt is excluded: it scans every retained message for each subscription, which would take too long."""
 
-_IN_VAIN = "SUBSCRIBE that matches none"
-_WALKED = "the same, each level's name standing elsewhere"
+_NO_MATCH = "SUBSCRIBE that matches none"
+_WALKED = "the same, with level names that occur in other topics"
 
 
 def measure_retained(environment: Environment) -> Result:
@@ -28,7 +28,7 @@ def measure_retained(environment: Environment) -> Result:
                 environment.tell(f"round {number + 1}: {name}")
                 load = RetainedLoad(broker.host, broker.ports[0], broker.pid, count)
                 found.setdefault(name, []).append(run(load, 300))
-    # Of the first round: later ones find the memory that earlier ones gave back to the process, and need no more.
+    # First round only: later rounds reuse freed memory.
     memory = {name: rounds[0]["bytes"] / count for name, rounds in found.items()}
     rates = {name: median(count / one["seconds"] for one in rounds) for name, rounds in found.items()}
     to_one = {name: median(count / one["to_one"] for one in rounds) for name, rounds in found.items()}
@@ -36,20 +36,20 @@ def measure_retained(environment: Environment) -> Result:
     beside = environment.beside
     result.figures = [
         Figure("memory of a retained message", memory[OURS], "B", at_most(3_000.0), beside(memory)),
-        _figure(environment, f"{_IN_VAIN}, p50", _percentiles(found, "latencies", 50)),
-        _figure(environment, f"{_IN_VAIN}, p99", most, 100.0),
+        _figure(environment, f"{_NO_MATCH}, p50", _percentiles(found, "latencies", 50)),
+        _figure(environment, f"{_NO_MATCH}, p99", most, 100.0),
         _figure(environment, f"{_WALKED}, p50", _percentiles(found, "walked", 50)),
         _figure(environment, f"{_WALKED}, p99", _percentiles(found, "walked", 99), 100.0),
         Figure("retained at QoS 1, a window of 500", rates[OURS], "msg/s", None, beside(rates)),
         Figure("all of them to one subscriber, QoS 0", to_one[OURS], "msg/s", None, beside(to_one)),
     ]
-    result.plots = [Bars(f"{_IN_VAIN} of 100,000, p99", "ms", most, 100.0)]
+    result.plots = [Bars(f"{_NO_MATCH} of 100,000, p99", "ms", most, 100.0)]
     result.details = {name: list(rounds) for name, rounds in found.items()}
     return result
 
 
 def _percentiles(found: dict[str, list[Measured]], times: str, share: float) -> dict[str, float]:
-    """Of all rounds, in milliseconds, by broker."""
+    """The percentile over all rounds in milliseconds, by broker."""
     return {
         name: percentile([time for one in rounds for time in one[times]], share) * 1e3
         for name, rounds in found.items()

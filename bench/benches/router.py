@@ -105,7 +105,7 @@ class _Rates:
         whole = median(measured["route"])
         self.route = messages / whole
         self.fixed = median(measured["route_nothing"])
-        """Seconds that a run takes with next to nothing to route."""
+        """The seconds of a run with almost no input."""
         self.message_us = (whole - self.fixed) / messages * 1e6
 
 
@@ -123,11 +123,7 @@ def prepare_backlog(
 
 
 def write_backlog(bootstrap: str, kafka_topic: str, messages: int, mqtt_topics: int) -> None:
-    """Write messages of 256 bytes, as a gateway would.
-
-    Raises:
-        RuntimeError: Kafka did not take them.
-    """
+    """Write messages of 256 bytes as a gateway would; raises `RuntimeError` on timeout."""
     producer = new_producer(
         bootstrap, {"enable.idempotence": False, "linger.ms": 20, "queue.buffering.max.messages": 500_000}
     )
@@ -140,7 +136,7 @@ def write_backlog(bootstrap: str, kafka_topic: str, messages: int, mqtt_topics: 
         if number % 1_000 == 0:
             producer.poll(0)
     if producer.flush(60):
-        raise RuntimeError("Kafka did not take the backlog")
+        raise RuntimeError("timed out writing the backlog to Kafka")
 
 
 def run_spark(
@@ -151,9 +147,9 @@ def run_spark(
     seconds: float = _SECONDS,
     jars: Sequence[Path] = (),
 ) -> dict[str, Any]:
-    """Run a Spark job with the router's settings; its arguments: bootstrap, checkpoints, output, and others.
+    """Run a Spark job with the router's settings, a timeout of `seconds` and any extra `jars`.
 
-    It may take so many seconds, and has these jars beside the connector.
+    Its arguments are the bootstrap servers, a checkpoint directory, the output file, and `others`.
     """
     data = DataFolder(folder, lock=-1)
     output = folder / "measured.json"

@@ -1,4 +1,4 @@
-"""The subscription table by the million: how long the router needs for it, what a rollover costs, and its memory."""
+"""The router with millions of routes: load time, rollover pause and memory."""
 
 from __future__ import annotations
 
@@ -32,28 +32,28 @@ from contracts.kafka_topics import KafkaTopics
 
 _MIB = 2**20
 _SECONDS_TO_ROUTE = 420.0
-"""A router that has no copy of the table reads the whole log first, twice."""
+"""Without a local snapshot, the router first reads the whole log twice."""
 _SECONDS_AFTER = 6.0
-"""After the last rollover: what is ended gives back its memory, and messages that it kept waiting have come."""
+"""The wait after the last rollover, for the old generation's memory to be freed and delayed messages to arrive."""
 
 
 @dataclass(frozen=True)
 class Size:
-    """One size of the table, and what the router gets for it."""
+    """A table size and the router's settings for it."""
 
     routes: int
     memory: str
     batch_seconds: int
     rollovers: int
     patience: float
-    """Seconds that a rollover may take, from the moment on when the next generation is in charge."""
+    """The timeout for a rollover, in seconds from the start of the next generation."""
     needs: int
     """GiB that have to be free: the heap, the JVM's other memory, readers of the table, Kafka."""
 
 
 MILLIONS = {
     1: Size(1_000_000, "2g", 25, 2, 20.0, 4),
-    # While generations overlap there are two tables on the heap, and the rows of which the second is made.
+    # During a rollover the heap holds two tables and the input rows of the second.
     10: Size(10_000_000, "12g", 90, 1, 150.0, 17),
 }
 """By millions of routes."""
@@ -61,12 +61,12 @@ MILLIONS = {
 
 @dataclass(frozen=True)
 class Measured:
-    """What one size gave."""
+    """The results for one size."""
 
     size: Size
     routes: int
     cold: float
-    """Seconds from the router's start to the first message, without a copy of the table on the host."""
+    """Seconds from the router's start to the first message, without a local snapshot."""
     warm: float
     """The same with one."""
     builds: list[float]
@@ -76,13 +76,13 @@ class Measured:
     at: list[float]
     """When the rollovers were, on the samples' clock."""
     peak: int
-    """Resident memory of the JVM at most."""
+    """The JVM's peak resident memory."""
     heap: int | None
-    """What is alive on its heap with one table."""
+    """The live heap with one table."""
     largest: dict[str, int]
-    """Bytes by class, of those that take most of it."""
+    """Heap bytes of the largest classes."""
     python: int
-    """Memory of all its Python, what is shared counted once."""
+    """The PSS of the router's Python processes."""
 
     def details(self) -> dict[str, Any]:
         """As JSON."""
@@ -98,7 +98,7 @@ class Measured:
 
 
 def measure_routes(environment: Environment) -> Result:
-    """A million routes, and ten (--millions): the table's building, a rollover's pause, the driver's memory."""
+    """One or ten million routes (--millions): table build time, rollover pause and driver memory."""
     result = Result("routes", "The router's table of a million routes and more")
     environment.stop_stack()
     found = []
@@ -122,11 +122,11 @@ def measure_routes(environment: Environment) -> Result:
 
 
 def _require_memory(size: Size) -> None:
-    """Raise RuntimeError where it would be the end of some process, and not necessarily of one of ours."""
+    """Fail early, because the OOM killer might choose an unrelated process."""
     free = psutil.virtual_memory().available / 2**30
     if free < size.needs:
         raise RuntimeError(
-            f"{size.routes:,} routes want {size.needs} GiB of free memory; there are {free:.0f}"
+            f"{size.routes:,} routes need {size.needs} GiB of free memory, but only {free:.0f} are available"
         )
 
 
@@ -138,23 +138,23 @@ def _figures(one: Measured, theirs: dict[str, Any] | None) -> list[Figure]:
     return [
         Figure(
             f"start to first message, {routes}", one.warm, "s",
-            note=f"{one.cold:.0f} s without a copy of the table on the host",
+            note=f"{one.cold:.0f} s without a local snapshot",
         ),
         Figure(
-            f"next generation routes, {routes}", median(one.builds) if one.builds else None, "s",
+            f"startup of the next generation, {routes}", median(one.builds) if one.builds else None, "s",
             note="planning, reading the table, broadcasting it; the one before routes meanwhile",
         ),
         Figure(
             f"pause at a rollover, {routes}", max(pauses) if pauses else None, "s", at_most(3.0),
             note=f"longest of {len(pauses)}",
         ),
-        Figure(f"JVM at most, {routes}", one.peak / _MIB, "MiB", note=f"its heap is {one.size.memory}"),
+        Figure(f"peak JVM memory, {routes}", one.peak / _MIB, "MiB", note=f"its heap is {one.size.memory}"),
         Figure(
-            f"alive on its heap, {routes}", None if one.heap is None else one.heap / _MIB, "MiB",
+            f"live heap, {routes}", None if one.heap is None else one.heap / _MIB, "MiB",
             note="after a collection, one table",
         ),
-        Figure(f"alive for each route, {routes}", bytes_each or None, "B", None, beside),
-        Figure(f"its Python processes, {routes}", one.python / _MIB, "MiB"),
+        Figure(f"live heap per route, {routes}", bytes_each or None, "B", None, beside),
+        Figure(f"memory of Python processes, {routes}", one.python / _MIB, "MiB"),
     ]  # fmt: skip
 
 
@@ -168,7 +168,7 @@ def _measure(environment: Environment, size: Size, routes: int, folder: Path) ->
         began_at = time.monotonic()
         filters = itertools.chain([FILTER], mixed_filters(routes - 1))
         write_routes(broker.bootstrap, topics, ((filter, NODE) for filter in filters))
-        environment.tell(f"written in {time.monotonic() - began_at:.0f} s; the router starts on them")
+        environment.tell(f"written in {time.monotonic() - began_at:.0f} s; starting the router")
         run = _Run(environment, size, routes, DataFolder(folder / "stack", lock=-1), broker.bootstrap)
         with run.routing() as (stream, _):
             cold = run.seconds_to_route(stream)
@@ -179,7 +179,7 @@ def _measure(environment: Environment, size: Size, routes: int, folder: Path) ->
 
 @dataclass(frozen=True)
 class _Run:
-    """A table that is there, and a router on it."""
+    """A router on an existing table."""
 
     environment: Environment
     size: Size
@@ -208,7 +208,7 @@ class _Run:
         return seconds
 
     def watch_rollovers(self, stream: RoutedStream, pid: int, cold: float, warm: float) -> Measured:
-        """Wait for rollovers; all that is measured meanwhile and after."""
+        """Wait for the rollovers, and measure during and after them."""
         watch = RolloverWatch(self.kafka)
         deadline = time.monotonic() + self.size.rollovers * (2 * self.size.batch_seconds + self.size.patience)
         with watch.watching(), SizeWatch(resident_bytes, pid, 0.5) as memory:
@@ -223,7 +223,7 @@ class _Run:
         samples = stream.samples()
         after = max(builds, default=0.0) + _SECONDS_AFTER / 2
         heap = live_heap_bytes(pid)
-        if heap is not None:  # What Spark removes when the first has collected it goes with the second.
+        if heap is not None:  # The first collection triggers Spark's cleaner; the second frees the memory.
             time.sleep(_SECONDS_AFTER)
             heap = live_heap_bytes(pid)
         python = sum(

@@ -1,4 +1,4 @@
-"""The whole stack as a user starts it, `sluicemq up`, administration included: how soon it is ready, and its memory."""
+"""The startup time and memory of `sluicemq up`, including the admin server."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _SETTLE = 20.0
 
 
 def measure_stack(environment: Environment) -> Result:
-    """A start on an empty folder, one on its data, and the memory after it."""
+    """Startup time with an empty and an existing data folder, and idle memory."""
     result = Result("stack", "The embedded stack, `sluicemq up`, two gateways")
     environment.stop_stack()
     data = environment.folder / "up"
@@ -38,7 +38,7 @@ def measure_stack(environment: Environment) -> Result:
     old = log.stat().st_size
     with _up(data) as (_, existing, pid):
         _wait_for_sink(log, old)
-        time.sleep(_SETTLE)  # Idleness is what is measured.
+        time.sleep(_SETTLE)
         meter = CpuMeter({name_of(part): part for part in tree(pid)})
         time.sleep(_SETTLE)
         cpu = {name: 100 * used / _SETTLE for name, used in meter.seconds().items()}
@@ -70,18 +70,18 @@ def _largest(cpu: dict[str, float]) -> str:
 
 @contextmanager
 def _up(data: Path) -> Iterator[tuple[dict[str, Any], float, int]]:
-    """Run `sluicemq up`; gives what READY says, the seconds until it said so, and the process id."""
+    """Run `sluicemq up`; yields the READY line's JSON, the seconds until it appeared, and the process id."""
     command = [sys.executable, "-m", "admin", "up", "--port", "0", "--data", str(data)]
     command += ["--partitions", str(PARTITIONS)]
     began_at = time.monotonic()
-    told = data.with_suffix(".err")
+    error_log = data.with_suffix(".err")
     with (
-        told.open("w") as errors,
+        error_log.open("w") as errors,
         subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors, text=True, cwd=ROOT) as up,
     ):
         try:
             assert up.stdout is not None  # noqa: S101 - PIPE was asked for
-            ready = _ready(up.stdout, told)
+            ready = _ready(up.stdout, error_log)
             yield ready, time.monotonic() - began_at, up.pid
         finally:
             up.send_signal(signal.SIGTERM)
@@ -89,16 +89,16 @@ def _up(data: Path) -> Iterator[tuple[dict[str, Any], float, int]]:
 
 
 def _wait_for_sink(log: Path, old: int) -> None:
-    """Wait until its log tells, behind what it had told before: READY does not wait for it."""
+    """Wait for the sink's start mark after byte `old` of its log, since READY does not wait for the sink."""
     deadline = time.monotonic() + sink.SECONDS_TO_START
     while sink.STARTED.encode() not in log.read_bytes()[old:]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the sink did not start: see {log}")
-        time.sleep(0.5)  # A file tells nobody that it grows.
+        time.sleep(0.5)
 
 
-def _ready(output: IO[str], told: Path) -> dict[str, Any]:
+def _ready(output: IO[str], error_log: Path) -> dict[str, Any]:
     for line in output:
         if line.startswith("READY "):
             return dict(json.loads(line.removeprefix("READY ")))
-    raise RuntimeError(f"`sluicemq up` ended before it was ready: {told.read_text().strip()}")
+    raise RuntimeError(f"`sluicemq up` ended before it was ready: {error_log.read_text().strip()}")

@@ -1,4 +1,4 @@
-"""The router's triggers, each as a job of its own in turn: latency, throughput on a backlog, and CPU at a trickle."""
+"""Compares the router's triggers: latency, backlog throughput and CPU at a low rate."""
 
 from __future__ import annotations
 
@@ -27,25 +27,25 @@ from kafkaio.offsets import Offsets
 from routing.router_log import RouterLog
 
 TRIGGERS = ("realtime", "microbatch", "available-now")
-_LASTING = TRIGGERS[:2]
+_CONTINUOUS = TRIGGERS[:2]
 _ROUTES, _MEMORY = 1_000, "2g"
 _WARM_UP, _TRICKLE = 6.0, 15.0
-"""Seconds of 100 messages a second after the backlog; those that do not count, and those that do."""
+"""Seconds of warm-up and of measurement, at 100 messages a second after the backlog."""
 _SECONDS_TO_DRAIN = 400.0
-_SOON = 0.1
-"""The share of a backlog after which its time is taken: until then the job starts, and its JVM compiles what runs."""
+_WARM_UP_SHARE = 0.1
+"""The fraction of the backlog that is excluded, to skip startup and JIT compilation."""
 
 
 @dataclass
 class Measured:
-    """What one trigger gave, in each round."""
+    """One trigger's results for each round."""
 
     rates: list[float] = field(default_factory=list)
     """Messages a second, between the first tenth of the backlog and its end."""
     whole: list[float] = field(default_factory=list)
     """Seconds from the job's start until the backlog is routed."""
     latencies: list[float] = field(default_factory=list)
-    """Of all rounds, in seconds; none of a job that ends when all is routed."""
+    """Seconds, over all rounds; empty for available-now."""
     cores: list[float] = field(default_factory=list)
     """Cores that the JVM uses while messages trickle."""
 
@@ -71,7 +71,7 @@ def measure_triggers(environment: Environment) -> Result:
     result.plots = [
         Bars(f"{result.title}: rate", "messages per second", {name: median(one.rates) for name, one in found.items()}),
         Percentiles(
-            "Latency through the router by trigger", {name: found[name].latencies for name in _LASTING}
+            "Latency through the router by trigger", {name: found[name].latencies for name in _CONTINUOUS}
         ),
     ]  # fmt: skip
     result.details = {
@@ -82,7 +82,7 @@ def measure_triggers(environment: Environment) -> Result:
 
 def _figures(trigger: str, one: Measured) -> list[Figure]:
     figures = [
-        Figure(f"{trigger}: a backlog", median(one.rates), "msg/s", note="without the job's start"),
+        Figure(f"{trigger}: throughput", median(one.rates), "msg/s", note="without the job's start"),
         Figure(f"{trigger}: from the job's start to the backlog's end", median(one.whole), "s"),
     ]
     if one.latencies:
@@ -99,11 +99,11 @@ def _measure(kafka: str, table: Table, trigger: str, place: Path, messages: int,
     began_at = time.monotonic()
     with _job(kafka, table, trigger, place) as process:
         try:
-            soon_at = end.reached(int(messages * _SOON), process)
+            soon_at = end.reached(int(messages * _WARM_UP_SHARE), process)
             over_at = end.reached(messages, process)
             found.whole.append(over_at - began_at)
-            found.rates.append(messages * (1 - _SOON) / (over_at - soon_at))
-            if trigger in _LASTING:
+            found.rates.append(messages * (1 - _WARM_UP_SHARE) / (over_at - soon_at))
+            if trigger in _CONTINUOUS:
                 _trickle(kafka, table, process.pid, found)
         finally:
             end.close()
@@ -116,14 +116,14 @@ def _trickle(kafka: str, table: Table, pid: int, found: Measured) -> None:
         since, meter = time.monotonic(), CpuMeter({"router": pid})
         time.sleep(_TRICKLE)
         until, used = time.monotonic(), meter.seconds()["router"]
-        time.sleep(2.0)  # The last of them come.
+        time.sleep(2.0)  # for the last messages to arrive
     found.cores.append(used / (until - since))
     found.latencies += [one.latency for one in stream.samples() if since <= one.sent_at < until]
 
 
 @contextmanager
 def _job(kafka: str, table: Table, trigger: str, place: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """The router's job with a trigger, from the start of the log; it is a JVM, which Python is a child of."""
+    """Run the router from the start of the log. Yields the JVM, which is Python's parent."""
     place.mkdir(parents=True)
     RouterLog(kafka, table.topics).store(None)
     options = ("--topic-prefix", table.topics.prefix, "--trigger", trigger)
@@ -142,7 +142,7 @@ def _job(kafka: str, table: Table, trigger: str, place: Path) -> Iterator[subpro
 
 
 class _Downlink:
-    """How many records have come to a node's Kafka topic since this was made."""
+    """Counts the records appended to a downlink from now on."""
 
     def __init__(self, kafka: str, name: str) -> None:
         self._offsets = Offsets(kafka)
@@ -150,10 +150,10 @@ class _Downlink:
         self._start = self._end()
 
     def reached(self, count: int, process: subprocess.Popen[bytes]) -> float:
-        """When so many had come, on the monotonic clock.
+        """Wait for `count` records and return the monotonic time.
 
         Raises:
-            RuntimeError: They did not come, or the job ended before.
+            RuntimeError: The wait timed out, or the job exited first.
         """
         deadline = time.monotonic() + _SECONDS_TO_DRAIN
         while (came := self._end() - self._start) < count:
@@ -165,7 +165,7 @@ class _Downlink:
         return time.monotonic()
 
     def close(self) -> None:
-        """Look no more."""
+        """Close the Kafka client."""
         self._offsets.close()
 
     def _end(self) -> int:

@@ -1,6 +1,5 @@
-"""Load generators, each a process of its own: `python -m bench.load.<name> '{arguments}'` prints its result as JSON.
+"""Load generators, each a separate process: `python -m bench.load.<name> '{arguments}'` prints its result as JSON.
 
-They prepare bytes in advance and count bytes where others would parse, so that what they cost is not what is measured;
-each tells its own CPU seconds, by which a run shows that it was not the bottleneck. MQTT 3.1.1, since that is what all
-peers speak.
+To stay cheap, they encode packets in advance and count received bytes instead of parsing them. They report their own
+CPU time, to show that they were not the bottleneck. They use MQTT 3.1.1, which all peers support.
 """

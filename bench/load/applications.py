@@ -1,4 +1,4 @@
-"""Applications: very many that are connected, each with a Kafka topic of its own, and what one message to one costs."""
+"""Connects many APPLICATION clients, and measures their idle cost and message latency."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _SOURCES = 4
 
 @dataclass(frozen=True)
 class ApplicationsLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -35,13 +35,13 @@ class ApplicationsLoad:
     count: int = 10_000
     at_once: int = 100
     idle: float = 20.0
-    """Seconds of quiet whose CPU counts."""
+    """Seconds over which idle CPU is measured."""
     messages: int = 500
-    """One after the other, each to another application."""
+    """Sent sequentially, each to a different application."""
 
 
 class Application(RawClient):
-    """A client that acknowledges each message, and tells when one came."""
+    """A client that acknowledges each message and records its arrival time."""
 
     def __init__(self) -> None:
         super().__init__(self._take)
@@ -57,7 +57,7 @@ class Application(RawClient):
 
 
 async def measure(load: ApplicationsLoad) -> Measured:
-    """Connect all, be quiet, then send messages."""
+    """Connect all clients, idle, then send messages."""
     allow_files(load.count + 100)
     processes = {"gateway": load.gateway, "kafka": load.kafka}
     before = resident_bytes(load.gateway)
@@ -66,7 +66,7 @@ async def measure(load: ApplicationsLoad) -> Measured:
     began_at = time.monotonic()
     await _connect_all(load, clients)
     seconds = time.monotonic() - began_at
-    await asyncio.sleep(5.0)  # Connecting leaves work behind.
+    await asyncio.sleep(5.0)  # let the background work from connecting finish
     meter = CpuMeter(processes)
     await asyncio.sleep(load.idle)
     found: dict[str, Any] = {

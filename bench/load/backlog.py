@@ -1,6 +1,6 @@
-"""Backlog: messages for clients that are away, and how soon they come when these return.
+"""Queues messages for offline clients, and times their delivery on reconnect.
 
-In two steps, two processes: `fill`, then `drain`; between them the broker may put in order what it has.
+`fill` and `drain` run as separate processes, so the broker can store the messages in between.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from bench.load.inbox import Inbox
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 
-_MOST_UNDER_WAY = 10_000
+_MAX_IN_FLIGHT = 10_000
 """Messages that the publisher sends before it waits for their acknowledgements."""
 
 
 @dataclass(frozen=True)
 class BacklogLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     step: str
     """`fill` or `drain`."""
@@ -29,7 +29,7 @@ class BacklogLoad:
     publish_port: int
     subscribe_port: int
     name: str
-    """What client ids and topics begin with; the same in both steps, and nobody else's."""
+    """The prefix of client ids and topics; the same in both steps, and unique to the run."""
     clients: int = 1
     messages: int = 10_000
     """For each client."""
@@ -62,7 +62,7 @@ async def _fill(load: BacklogLoad) -> Measured:
     payload = bytes(load.payload)
     wanted = (number for number in range(load.clients) for _ in range(load.messages))
     began_at = time.monotonic()
-    while batch := list(islice(wanted, _MOST_UNDER_WAY)):
+    while batch := list(islice(wanted, _MAX_IN_FLIGHT)):
         packets = (
             publish_bytes(load.topic(number), payload, 1, identifier)
             for identifier, number in enumerate(batch, 1)
@@ -77,10 +77,10 @@ async def _fill(load: BacklogLoad) -> Measured:
 
 
 async def _drain(load: BacklogLoad) -> Measured:
-    """The clients come back one after the other; the times run from before the TCP connection.
+    """Reconnect the clients one at a time, timing each from before its TCP connect.
 
     Raises:
-        RuntimeError: What is owed does not come. A broker that has lost it for one has lost it for all.
+        RuntimeError: A client's queued messages did not arrive; the other clients are not tried.
     """
     first, whole = [], []
     meter = CpuMeter(load.watch)
@@ -91,7 +91,7 @@ async def _drain(load: BacklogLoad) -> Measured:
         try:
             await asyncio.wait_for(inbox.complete, load.patience)
         except TimeoutError:
-            raise RuntimeError(f"{inbox.count} of {load.messages} messages came to a client") from None
+            raise RuntimeError(f"{inbox.count} of {load.messages} queued messages arrived") from None
         first.append(inbox.first_at - began_at)
         whole.append(inbox.last_at - began_at)
         inbox.client.close()

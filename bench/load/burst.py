@@ -1,4 +1,4 @@
-"""Burst: some publishers send all they have at QoS 1 to one persistent subscriber that is connected."""
+"""Several publishers send a QoS 1 burst to one connected persistent subscriber."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SUBACK_BYTES = 5
 
 @dataclass(frozen=True)
 class BurstLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     publish_port: int
@@ -51,7 +51,7 @@ async def measure(load: BurstLoad) -> Measured:
     try:
         await asyncio.wait_for(subscriber.complete, load.patience)
     except TimeoutError:
-        pass  # `lost` tells.
+        pass  # reported as `lost`
     cpu = meter.seconds()
     for client, _ in publishers:
         client.close()
@@ -72,13 +72,13 @@ class Subscribing(Inbox):
     _granted: asyncio.Future[None] | None = None
 
     async def subscribe(self, filter: str) -> None:
-        """Subscribe, and wait for the SUBACK, while nothing else comes."""
+        """Subscribe and wait for the SUBACK. No other packet may arrive meanwhile."""
         self._granted = asyncio.get_running_loop().create_future()
         self.client.write(subscribe_bytes(filter, 1))
         await asyncio.wait_for(self._granted, 30.0)
 
     def take(self, data: memoryview) -> None:
-        """Take the SUBACK, or what `Inbox` takes."""
+        """Consume the SUBACK, and pass anything else to `Inbox`."""
         if self._granted is not None and not self._granted.done() and len(data) == _SUBACK_BYTES:
             self._granted.set_result(None)
             return

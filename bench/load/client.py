@@ -1,4 +1,4 @@
-"""A raw MQTT client: it writes bytes that were prepared, and counts those that come back."""
+"""A raw MQTT client that writes pre-encoded packets and counts the bytes it receives."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ KEEP_ALIVE = 1_200
 def connect_bytes(
     client_id: str, clean: bool = True, user_name: str | None = None, password: str | None = None
 ) -> bytes:
-    """A CONNECT, with a clean session or one that outlives the connection, and who the client says that it is."""
+    """A CONNECT for a clean or persistent session, with optional credentials."""
     secret = None if password is None else password.encode()
     packet = Connect(
         client_id, V4, clean_start=clean, keep_alive=KEEP_ALIVE, user_name=user_name, password=secret
@@ -29,7 +29,7 @@ def connect_bytes(
 
 
 def is_accepted(connack: bytes) -> bool:
-    """Whether a CONNACK lets the client in, with or without a session present."""
+    """Whether a CONNACK accepts the client, regardless of Session Present."""
     return len(connack) >= CONNACK_BYTES and connack[:2] == b"\x20\x02" and connack[3] == 0
 
 
@@ -47,17 +47,13 @@ DISCONNECT_BYTES = write_packet(Disconnect(), V4)
 
 
 class RawClient(asyncio.BufferedProtocol):
-    """One connection. All clients of a process share one buffer, since nobody keeps what was read."""
+    """One connection. All clients in a process share a read buffer, since none retains its contents."""
 
     _buffer = bytearray(256 << 10)
     _view = memoryview(_buffer)
 
     def __init__(self, on_bytes: Callable[[memoryview], None] | None = None) -> None:
-        """Make one.
-
-        Args:
-            on_bytes: Called with each read once `hand_over` was called; the memory is used again afterwards.
-        """
+        """After `hand_over`, `on_bytes` is called with each read. The buffer is reused when it returns."""
         self.received = 0
         """Bytes read so far."""
         self._on_bytes = on_bytes
@@ -71,11 +67,11 @@ class RawClient(asyncio.BufferedProtocol):
         self._transport = cast(asyncio.Transport, transport)
 
     def get_buffer(self, sizehint: int) -> bytearray:  # noqa: ARG002 - asyncio's signature
-        """Where to read to."""
+        """The shared read buffer."""
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Bytes came."""
+        """Count the received bytes, and pass them on or wake the waiter."""
         self.received += nbytes
         if self._is_handed_over and self._on_bytes is not None:
             self._on_bytes(self._view[:nbytes])
@@ -88,7 +84,7 @@ class RawClient(asyncio.BufferedProtocol):
                 waiting.set_result(None)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The broker ended it: fail who waits."""
+        """Fail any pending wait."""
         self._transport = None
         if self._waiting is not None and not self._waiting[1].done():
             self._waiting[1].set_exception(exc or ConnectionResetError("the broker closed the connection"))
@@ -100,7 +96,7 @@ class RawClient(asyncio.BufferedProtocol):
         self._transport.write(data)
 
     async def received_bytes(self, total: int, seconds: float = 30.0) -> None:
-        """Wait until so many bytes have come since the connection was made."""
+        """Wait until the connection has received `total` bytes."""
         if self.received < total:
             future = asyncio.get_running_loop().create_future()
             self._waiting = (total, future)
@@ -111,24 +107,24 @@ class RawClient(asyncio.BufferedProtocol):
         await self.let_in(connect_bytes(client_id, clean))
 
     async def let_in(self, connect: bytes, seconds: float = 30.0) -> None:
-        """The same with a CONNECT that was prepared, and so many seconds for its CONNACK."""
+        """Like `connected`, with a pre-encoded CONNECT and a timeout."""
         self.write(connect)
         await self.received_bytes(CONNACK_BYTES, seconds)
         if not is_accepted(bytes(self._head)):
             raise ConnectionRefusedError(f"the broker refused a client: {self._head.hex()}")
 
     async def subscribed(self, filter: str, qos: int, packet_id: int = 1) -> None:
-        """Send SUBSCRIBE and wait for SUBACK, while nothing else comes."""
+        """Send SUBSCRIBE and wait for the SUBACK. No other packet may arrive meanwhile."""
         wanted = self.received + 5  # fixed header, packet identifier, one return code
         self.write(subscribe_bytes(filter, qos, packet_id))
         await self.received_bytes(wanted)
 
     def hand_over(self) -> None:
-        """From now on, what comes goes to `on_bytes`."""
+        """Pass all further reads to `on_bytes`."""
         self._is_handed_over = True
 
     def close(self) -> None:
-        """Say DISCONNECT and close."""
+        """Send DISCONNECT and close."""
         if self._transport is not None:
             self._transport.write(DISCONNECT_BYTES)
             self._transport.close()
@@ -149,6 +145,6 @@ async def open_client(
 
 
 async def forget_session(host: str, port: int, client_id: str) -> None:
-    """End a session that has outlived its connection, so that nothing is kept for it any more."""
+    """Discard a persistent session by connecting with a clean one."""
     client = await open_client(host, port, client_id)
     client.close()

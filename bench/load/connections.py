@@ -1,4 +1,4 @@
-"""Connections: many that do nothing, how fast they come in, and what each costs the broker in memory."""
+"""Opens many idle connections, and measures the connect rate and the broker's memory."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _SOURCES = 4
 
 @dataclass(frozen=True)
 class ConnectionsLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -30,7 +30,7 @@ class ConnectionsLoad:
     settle: float = 2.0
     """Seconds of quiet before memory is read."""
     is_persistent: bool = False
-    """Whether the sessions outlive their connections."""
+    """Whether the sessions are persistent."""
 
 
 async def measure(load: ConnectionsLoad) -> Measured:
@@ -62,7 +62,7 @@ async def measure(load: ConnectionsLoad) -> Measured:
 
 
 def allow_files(wanted: int) -> None:
-    """Let this process open so many files, if it may."""
+    """Raise the open-file limit, up to the hard limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(wanted, hard), hard))

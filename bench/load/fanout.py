@@ -11,13 +11,13 @@ from bench.load.client import RawClient, open_client, publish_bytes
 from bench.load.process import Measured, main
 from bench.load.recording import Recording
 
-_PATIENCE = 5.0
-"""Seconds without a single delivery after which what is under way counts as lost; a rollover may take one or two."""
+_TIMEOUT_SECONDS = 5.0
+"""Seconds without a delivery before in-flight messages count as lost; a rollover may take one or two."""
 
 
 @dataclass(frozen=True)
 class FanoutLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     publish_port: int
@@ -27,7 +27,7 @@ class FanoutLoad:
     subscribers: int = 500
     payload: int = 64
     window: int = 60
-    """Messages that may be under way: enough to cover the way through the router, too few to overrun anybody."""
+    """Messages in flight: enough to cover the router's latency without overrunning a subscriber."""
     burst: int = 10
     """Messages that are sent at once."""
     warm_up: float = 2.0
@@ -47,11 +47,11 @@ class Fan:
         self.bytes = 0
         self.published = 0
         self.lost = 0
-        """Messages that not everybody got in time."""
+        """Messages that did not reach every subscriber in time."""
         self.is_stopped = False
 
     async def start(self) -> None:
-        """Connect and subscribe everybody, and begin."""
+        """Connect and subscribe all clients, then start publishing."""
         load = self._load
         for number in range(load.subscribers):
             name = f"fanout-{os.getpid()}-{number}"
@@ -68,7 +68,7 @@ class Fan:
         return self.bytes * self._load.subscribers // self._size
 
     def write_off(self) -> None:
-        """Give up on what is under way, and go on."""
+        """Count the in-flight messages as lost and continue."""
         done = self.bytes // self._size
         self.lost += self.published - done
         self.published = done
@@ -94,7 +94,7 @@ class Fan:
 
 
 async def measure(load: FanoutLoad) -> Measured:
-    """Publish for the given time, as fast as the subscribers are served; the result has all moments, too."""
+    """Publish as fast as the subscribers receive. The result includes the progress samples."""
     fan = Fan(load)
     await fan.start()
     await asyncio.sleep(load.warm_up)
@@ -105,7 +105,7 @@ async def measure(load: FanoutLoad) -> Measured:
         recording.note()
         if fan.deliveries != seen:
             moved_at, seen = time.monotonic(), fan.deliveries
-        elif time.monotonic() - moved_at > _PATIENCE:
+        elif time.monotonic() - moved_at > _TIMEOUT_SECONDS:
             fan.write_off()
             moved_at = time.monotonic()
     fan.is_stopped = True

@@ -1,4 +1,4 @@
-"""A subscriber's side of a load: messages of one length as they come, each acknowledged at QoS 1, counted and timed."""
+"""A subscriber that acknowledges, counts and times fixed-size QoS 1 messages."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from bench.load.client import CONNACK_BYTES, RawClient, connect_bytes, is_accept
 
 
 class Inbox:
-    """Takes apart what one connection reads; all messages have topics of one length and payloads of one length."""
+    """Parses one connection's input. All topics must have the same length, and so must all payloads."""
 
     def __init__(self, topic: str, payload: int, expected: int) -> None:
-        """Wait for so many messages like this one."""
+        """Expect `expected` messages with this topic length and payload size."""
         self._frame = len(publish_bytes(topic, bytes(payload), 1, 1))
         self._identifier = self._frame - payload - 2
         self._expected = expected
@@ -20,23 +20,23 @@ class Inbox:
         self._is_accepted = False
         self.count = 0
         self.first_at = 0.0
-        """When the first came, in seconds of the monotonic clock; `last_at` likewise."""
+        """The monotonic time of the first arrival; `last_at` is that of the last."""
         self.last_at = 0.0
         self.complete: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Done when all have come; fails when the broker turns the client away."""
+        """Resolved when all messages have arrived."""
         self.accepted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Done when the CONNACK has come."""
+        """Resolved on CONNACK; fails if the broker rejects the client."""
         self.client = RawClient(self.take)
 
     async def connect(self, host: str, port: int, client_id: str) -> None:
-        """Connect with a session that outlives the connection. What it is owed may come behind the CONNACK at once."""
+        """Connect with a persistent session. Queued messages may immediately follow the CONNACK."""
         self.client.hand_over()
         await asyncio.get_running_loop().create_connection(lambda: self.client, host, port)
         self.client.write(connect_bytes(client_id, clean=False))
         await asyncio.wait_for(asyncio.shield(self.accepted), 30.0)
 
     def take(self, data: memoryview) -> None:
-        """Take what was read, and acknowledge each message."""
+        """Parse received bytes and acknowledge each message."""
         now = time.monotonic()
         whole = self._rest + bytes(data)
         if not self._is_accepted:

@@ -1,4 +1,4 @@
-"""Ingest: publishers that keep a window of QoS 1 messages under way, and count PUBACKs."""
+"""Publishers that keep a window of QoS 1 messages in flight and count PUBACKs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bench.load.recording import Recording
 
 @dataclass(frozen=True)
 class IngestLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -26,11 +26,10 @@ class IngestLoad:
     payload: int = 256
     warm_up: float = 1.5
     topics: int = 1
-    """Of each publisher, in turn."""
+    """Topics per publisher, used round-robin."""
     user_name: str | None = None
-    """Of all publishers, where they are asked for it."""
+    """All publishers share these credentials."""
     password: str | None = None
-    """The same."""
 
 
 def topics_of(load: IngestLoad, number: int) -> list[str]:
@@ -40,10 +39,10 @@ def topics_of(load: IngestLoad, number: int) -> list[str]:
 
 
 class Publisher:
-    """One connection with one topic or some, as a device has them: its acknowledgements come back in order.
+    """One connection that publishes to a few topics, like a device. Acknowledgements arrive in order.
 
-    The window is two bursts of prepared bytes; when as many acknowledgements have come as a burst has messages, the
-    older burst is sent again. Its packet identifiers are free by then.
+    The window is two pre-encoded bursts. Once the older one is fully acknowledged, its packet identifiers are free and
+    it is sent again.
     """
 
     def __init__(self, load: IngestLoad, number: int) -> None:
@@ -78,7 +77,7 @@ class Publisher:
         self._client.hand_over()
 
     def begin(self) -> None:
-        """Fill the window, for the first time or again when nothing is under way any more."""
+        """Fill the window. Nothing may be in flight."""
         self._is_stopped = False
         self._begun += 2
         for turn in (self._older, self._older + 1):
@@ -117,7 +116,7 @@ class Publisher:
 
 
 async def connected_publishers(load: IngestLoad) -> list[Publisher]:
-    """All publishers of a load, of which none has begun."""
+    """Connect all publishers without starting them."""
     publishers = [Publisher(load, number) for number in range(load.connections)]
     for number, publisher in enumerate(publishers):
         await publisher.start(load, number)
@@ -125,7 +124,7 @@ async def connected_publishers(load: IngestLoad) -> list[Publisher]:
 
 
 async def measure(load: IngestLoad) -> Measured:
-    """Publish for the given time; the result has all moments, too."""
+    """Publish for the given time. The result includes the progress samples."""
     publishers = await connected_publishers(load)
     for publisher in publishers:
         publisher.begin()
@@ -134,9 +133,7 @@ async def measure(load: IngestLoad) -> Measured:
     await recording.go_on(load.seconds)
     for publisher in publishers:
         publisher.stop()
-    await asyncio.sleep(
-        0.5
-    )  # What is under way comes back, so that the broker has no half window to clear up.
+    await asyncio.sleep(0.5)  # let the in-flight messages complete before disconnecting
     for publisher in publishers:
         publisher.close()
     await asyncio.sleep(0.1)

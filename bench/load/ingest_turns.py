@@ -1,6 +1,6 @@
-"""Ingest by two kinds of publishers in turn, a second each: what a machine does to the one it does to the other too.
+"""Two groups of publishers alternate every second, so that machine noise affects both equally.
 
-For differences that are smaller than what two runs, one after the other, differ by on a machine with neighbours.
+This resolves differences smaller than the run-to-run variation on a shared machine.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from bench.load.process import Measured, main
 from bench.load.recording import Recording
 
 _SETTLE = 0.3
-"""Seconds of each turn that do not count: the window fills."""
+"""Seconds excluded from each turn while the window fills."""
 
 
 @dataclass(frozen=True)
 class IngestTurnsLoad:
-    """What to do. What differs between the two kinds is a pair; all else is as in `IngestLoad`."""
+    """Like `IngestLoad`, with a pair of values wherever the two groups differ."""
 
     host: str
     ports: tuple[int, int]
     user_names: tuple[str, str]
     passwords: tuple[str, str]
     turns: int
-    """Of each kind."""
+    """Turns per group."""
     seconds: float = 1.0
-    """Of each turn that count."""
+    """The measured time per turn."""
     topics: int = 1
     watch: tuple[dict[str, int], dict[str, int]] = ({}, {})
     """Processes whose CPU seconds to measure."""
@@ -35,7 +35,7 @@ class IngestTurnsLoad:
     window: int = 1_000
 
     def of(self, kind: int) -> IngestLoad:
-        """What one kind's publishers do."""
+        """The load of one group."""
         return IngestLoad(
             self.host, self.ports[kind], self.seconds, self.watch[kind], self.connections, self.window,
             topics=self.topics, user_name=self.user_names[kind], password=self.passwords[kind],
@@ -43,13 +43,13 @@ class IngestTurnsLoad:
 
 
 async def measure(load: IngestTurnsLoad) -> Measured:
-    """Have both kinds publish in turn; returns for each of them its turns, as `bench.load.ingest` returns one run."""
+    """Alternate the groups, and return each group's turns in the format of `bench.load.ingest`."""
     kinds = [await connected_publishers(load.of(kind)) for kind in (0, 1)]
     found: list[list[Measured]] = [[], []]
     for kind in (0, 1):
         await _turn(load.of(kind), kinds[kind])  # a warm-up
     for number in range(load.turns):
-        # Now the one first, now the other: who comes second may find what the first has left behind.
+        # Alternate the order, because leftover work can slow the second group.
         for kind in (0, 1) if number % 2 else (1, 0):
             found[kind].append(await _turn(load.of(kind), kinds[kind]))
     for publisher in (*kinds[0], *kinds[1]):

@@ -1,7 +1,7 @@
-"""Junk on many connections at a time: noise, packets that are nearly right, and announcements that nothing follows.
+"""Sends junk on many connections: random bytes, corrupted packets and truncated packets.
 
-Each connection sends its junk, and waits for the broker to have had enough; then another takes its place, in each place
-one a second. So brokers that are quick to end a connection get no more of them than others.
+Each connection sends its junk and waits for the broker to close it. Each slot opens one connection per second, so a
+broker that closes them quickly gets no more than a slow one.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 
 _CHUNK = 2_000
-"""Bytes of junk at a time, at most."""
+"""The largest write, in bytes."""
 _CHUNKS = 20
-"""As many at most on one connection."""
+"""The most writes per connection."""
 
 
 @dataclass(frozen=True)
 class JunkLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -35,16 +35,16 @@ class JunkLoad:
 
 
 def junk_of(noise: random.Random, client_id: str) -> list[bytes]:
-    """What one connection sends, chunk by chunk; half of all begin with a CONNECT that is right."""
+    """The chunks that one connection sends. Half of the connections start with a valid CONNECT."""
     match noise.randrange(6):
         case 0:
-            return [b"\x30\xff\xff\xff\x7f" + noise.randbytes(10)]  # 256 MiB are announced
+            return [b"\x30\xff\xff\xff\x7f" + noise.randbytes(10)]  # declares 256 MiB
         case 1:
             return [connect_bytes(client_id)[: noise.randrange(1, 12)]]
         case 2:
             return [noise.randbytes(noise.randrange(1, _CHUNK)) for _ in range(noise.randrange(1, _CHUNKS))]
         case 3:
-            return [connect_bytes(client_id), b"\x30\xff\xff\x02" + noise.randbytes(_CHUNK)]  # 48 KiB are
+            return [connect_bytes(client_id), b"\x30\xff\xff\x02" + noise.randbytes(_CHUNK)]  # 48 KiB
         case 4:
             chunks = [noise.randbytes(noise.randrange(1, _CHUNK)) for _ in range(noise.randrange(1, _CHUNKS))]
             return [connect_bytes(client_id), *chunks]
@@ -77,7 +77,7 @@ async def measure(load: JunkLoad) -> Measured:
 
 
 async def _send_junk(load: JunkLoad, chunks: list[bytes], until: float, counts: dict[str, int]) -> None:
-    """One connection; it is given up when the next one's turn has come."""
+    """Run one connection, and abort it at `until`."""
     reader, writer = await asyncio.open_connection(load.host, load.port)
     counts["opened"] += 1
     try:

@@ -17,13 +17,13 @@ from bench.load.process import Measured, main
 from bench.processes import CpuMeter
 
 _STAMP = struct.Struct(">Q")
-_FAREWELL = 20.0
+_DRAIN_SECONDS = 20.0
 """Seconds to wait for the last messages; longer than any rollover."""
 
 
 @dataclass(frozen=True)
 class LatencyLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     publish_port: int
@@ -33,16 +33,16 @@ class LatencyLoad:
     rate: float = 200.0
     """Messages a second."""
     topics: int = 16
-    """As many, so that all partitions are used."""
+    """Enough to cover all partitions."""
     payload: int = 256
     warm_up: float = 3.0
     """Seconds whose messages do not count."""
     is_persistent: bool = False
-    """Whether the subscriber's session outlives its connection."""
+    """Whether the subscriber's session is persistent."""
 
 
 class Receiver:
-    """Takes apart what the subscriber gets: frames of one length, each with its number at the payload's start."""
+    """Parses the subscriber's input: fixed-size frames whose payload starts with a sequence number."""
 
     def __init__(self, load: LatencyLoad) -> None:
         self._frame = len(publish_bytes(topic_of(0), bytes(load.payload), 1, 1))
@@ -57,7 +57,7 @@ class Receiver:
         self.client: RawClient | None = None
 
     def take(self, data: memoryview) -> None:
-        """Take what was read, and acknowledge each message."""
+        """Parse received bytes and acknowledge each message."""
         now = time.monotonic_ns()
         whole = self._rest + bytes(data)
         frame, identifier = self._frame, self._identifier
@@ -111,13 +111,13 @@ async def measure(load: LatencyLoad) -> Measured:
         delay = began_at + number / load.rate - loop.time()
         if delay > 0:
             await asyncio.sleep(delay)
-        # Identifiers must not be in use again: at 200/s they come round after five minutes.
+        # At 200/s the packet identifiers wrap after five minutes, long after they are free.
         packet = publish_bytes(
             topic_of(number % load.topics), _STAMP.pack(number) + padding, 1, number % 65_535 + 1
         )
         sent.append(time.monotonic_ns())
         publisher.write(packet)
-    deadline = loop.time() + _FAREWELL
+    deadline = loop.time() + _DRAIN_SECONDS
     while len(receiver.arrived) < count and loop.time() < deadline:  # noqa: ASYNC110 - the end is no hot path
         await asyncio.sleep(0.05)
     cpu = meter.seconds()

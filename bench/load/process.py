@@ -20,22 +20,22 @@ ROOT = Path(__file__).parents[2]
 
 
 class LoadError(Exception):
-    """A load generator failed, or took too long; the message is what it said last."""
+    """A load generator failed or timed out."""
 
 
 def run(load: object, seconds: float, on_tick: Callable[[], None] = lambda: None) -> Measured:
-    """Run the generator whose arguments these are, and return what it measured.
+    """Run a generator and return its measurements.
 
     Args:
-        load: The arguments: a dataclass of the generator's module.
-        seconds: How long it may take.
+        load: Its arguments, as a dataclass defined in the generator's module.
+        seconds: The timeout.
         on_tick: Called about twice a second meanwhile.
 
     Raises:
-        LoadError: It failed, took too long, or said something else than what it measured.
+        LoadError: It failed, timed out or printed invalid JSON.
     """
     if not is_dataclass(load) or isinstance(load, type):
-        raise TypeError(f"{load!r} is no load generator's arguments")
+        raise TypeError(f"{load!r} is not a load generator's argument dataclass")
     command = [sys.executable, "-m", type(load).__module__, json.dumps(asdict(load))]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=ROOT
@@ -44,7 +44,7 @@ def run(load: object, seconds: float, on_tick: Callable[[], None] = lambda: None
         try:
             while True:
                 try:
-                    said, complaint = process.communicate(timeout=0.5)
+                    stdout, stderr = process.communicate(timeout=0.5)
                     break
                 except subprocess.TimeoutExpired:
                     on_tick()
@@ -54,12 +54,12 @@ def run(load: object, seconds: float, on_tick: Callable[[], None] = lambda: None
             process.kill()
             raise
     if process.returncode:
-        raise LoadError(f"{type(load).__name__}: {(complaint.strip().splitlines() or ['no reason'])[-1]}")
+        raise LoadError(f"{type(load).__name__}: {(stderr.strip().splitlines() or ['no reason'])[-1]}")
     try:
-        return dict(json.loads(said))
+        return dict(json.loads(stdout))
     except ValueError as error:
         raise LoadError(
-            f"{type(load).__name__} was not understood, in {len(said)} characters: {error}"
+            f"{type(load).__name__} printed invalid JSON ({len(stdout)} characters): {error}"
         ) from None
 
 
@@ -70,7 +70,7 @@ def main(kind: type[Load], measure: Callable[[Load], Awaitable[Measured]]) -> No
         return await measure(kind(**json.loads(sys.argv[1])))
 
     result = json.dumps(uvloop.run(measured()))
-    # Not `print`: Python's standard output loses the rest of what a signal has cut off where it is unbuffered, as
-    # PYTHONUNBUFFERED makes it. A result may be several times what a pipe holds, so it is waited for in the middle.
+    # Not `print`: with PYTHONUNBUFFERED, stdout drops the rest of a write that a signal interrupts. A result can
+    # exceed the pipe's capacity, so the write does block.
     with open(sys.stdout.fileno(), "w", encoding="utf-8", closefd=False) as out:
         out.write(result + "\n")

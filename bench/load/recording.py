@@ -1,4 +1,4 @@
-"""How a load gets on: what was done and which CPU was used, moment by moment, on a clock that all processes share."""
+"""Samples a load's message count and CPU time on the system-wide monotonic clock."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from bench.load.process import Measured
 from bench.processes import CpuMeter
 
 Moment = tuple[float, int, dict[str, float]]
-"""When, on the monotonic clock; messages since the start of the load; CPU seconds since that of the recording."""
+"""A sample: monotonic time, messages since the load started, and CPU seconds since the recording started."""
 
 _SECONDS_BETWEEN = 0.1
 
 
 class Recording:
-    """Begins when it is made."""
+    """A series of samples, starting at construction."""
 
     def __init__(self, watch: Mapping[str, int], count: Callable[[], int]) -> None:
         """Record a load.
@@ -32,11 +32,11 @@ class Recording:
         self.note()
 
     def note(self) -> None:
-        """Add a moment."""
+        """Take a sample."""
         self.moments.append((time.monotonic(), self._count(), self._meter.seconds()))
 
     async def go_on(self, seconds: float) -> None:
-        """Add moments for so long."""
+        """Sample until the recording is `seconds` long."""
         until = self.moments[0][0] + seconds
         while time.monotonic() < until:
             await asyncio.sleep(max(0.0, min(_SECONDS_BETWEEN, until - time.monotonic())))
@@ -44,22 +44,22 @@ class Recording:
 
     @property
     def seconds(self) -> float:
-        """From the first moment to the last."""
+        """The time from the first sample to the last."""
         return self.moments[-1][0] - self.moments[0][0]
 
     def measured(self) -> Measured:
-        """From the first moment to the last."""
+        """The totals from the first sample to the last."""
         return between(self.moments, self.moments[0][0], self.moments[-1][0])
 
 
 def between(moments: Sequence[Moment], since: float, until: float) -> Measured:
-    """What was done from one time to another, which need not be moments.
+    """The totals between two times, interpolated between samples.
 
     Raises:
-        ValueError: They are not within the recording, or not in order.
+        ValueError: The times are outside the recording or out of order.
     """
     if not moments or not moments[0][0] <= since < until <= moments[-1][0]:
-        raise ValueError("what was not recorded is not known")
+        raise ValueError("the interval is empty or was not recorded")
     messages, cpu = _at(moments, since)
     later_messages, later_cpu = _at(moments, until)
     return {

@@ -21,7 +21,7 @@ _SUBACK_BYTES = 5
 
 @dataclass(frozen=True)
 class RetainedLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -37,11 +37,11 @@ class RetainedLoad:
 
 
 async def measure(load: RetainedLoad) -> Measured:
-    """Retain all, subscribe to what matches none, then to all; at the end delete them.
+    """Retain the messages, subscribe to filters that match none and then to all, and finally delete them.
 
     Returns:
-        Bytes of the broker's memory for all messages, seconds to retain them, seconds from SUBSCRIBE to SUBACK, the
-        same of filters whose every level stands somewhere, and seconds until one subscriber has them all.
+        The broker's memory growth, the seconds to retain all, SUBACK latencies, the same for filters whose every level
+        occurs in some topic, and the seconds to deliver all to one subscriber.
     """
     root = f"bench/retained/{os.getpid()}"
     topics = [f"{root}/{number % 100}/sensor-{number}/value" for number in range(load.messages)]
@@ -55,7 +55,7 @@ async def measure(load: RetainedLoad) -> Measured:
     memory = resident_bytes(load.pid) - before
     subscriber = await open_client(load.host, load.port, f"matches-none-{os.getpid()}")
     latencies = await _subscribe(subscriber, load, f"{root}/+/+/none-")
-    # Each of these names stands at its depth as well, under another root: no filter is known as in vain by its names.
+    # Put each name at the same depth under another root, so that level names alone cannot rule out a filter.
     beside = [f"{root}-beside/0/sensor/walked-{number}" for number in range(load.warm_up + load.subscribes)]
     await _publish(publisher, beside, bytes(load.payload))
     walked = await _subscribe(subscriber, load, f"{root}/+/+/walked-")

@@ -13,7 +13,7 @@ from bench.load.process import Measured, main
 
 @dataclass(frozen=True)
 class SubscribingLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
@@ -22,7 +22,7 @@ class SubscribingLoad:
 
 
 async def measure(load: SubscribingLoad) -> Measured:
-    """Subscribe so often; returns seconds from SUBSCRIBE to SUBACK."""
+    """Subscribe `count` times; returns the SUBACK latencies in seconds."""
     client = await open_client(load.host, load.port, f"subscribing-{os.getpid()}")
     latencies = []
     for number in range(load.warm_up + load.count):

@@ -19,7 +19,7 @@ from edge.mqtt.writing import write_packet
 
 @dataclass(frozen=True)
 class SubscriptionsLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int

@@ -1,4 +1,4 @@
-"""Visits: clients that connect, are let in, and leave with DISCONNECT, so many at a time; how many a second."""
+"""Measures the connect rate with concurrent clients that connect and immediately disconnect."""
 
 from __future__ import annotations
 
@@ -20,30 +20,30 @@ _SOURCES = 16
 
 @dataclass(frozen=True)
 class VisitsLoad:
-    """What to do."""
+    """The generator's arguments."""
 
     host: str
     port: int
     prefix: str
-    """Of the client ids: `<prefix>-<number>`."""
+    """Client ids are `<prefix>-<number>`."""
     clients: int
-    """How many there are, each with an id of its own."""
+    """The number of distinct client ids."""
     passes: int = 1
-    """How often each of them comes."""
+    """Connects per client."""
     watch: dict[str, int] = field(default_factory=dict)
     """Processes whose CPU seconds to measure."""
     at_once: int = 200
-    """Visits under way at a time."""
+    """Concurrent connects."""
     users: int = 0
     """User names: client `n` is `user-<first_user + n modulo users>`, with that user's password; 0 for none."""
     first_user: int = 0
-    """The number that these begin with."""
+    """The first user's number."""
     authority: str | None = None
-    """The file of the authority of the broker's certificate; None without TLS."""
+    """The CA file; None without TLS."""
     certificate: str | None = None
-    """The file of the clients' own, its key beside it."""
+    """The file with the client certificate and its key."""
     patience: float = 60.0
-    """Seconds for one visit to be let in."""
+    """The CONNACK timeout in seconds."""
 
 
 def user_of(number: int) -> str:
@@ -52,7 +52,7 @@ def user_of(number: int) -> str:
 
 
 def password_of(number: int) -> str:
-    """That user's password: each has its own, since what is alike might be remembered as one."""
+    """A distinct password per user, so that users cannot share a cache entry."""
     return f"password of user {number}"
 
 
@@ -66,13 +66,13 @@ def connect_of(load: VisitsLoad, client: int) -> bytes:
 
 
 def clients_of(load: VisitsLoad, visitor: int) -> Iterator[int]:
-    """The clients that come one after the other in one of the places; nobody comes in two, so none meets itself."""
+    """The clients of one worker. Workers share no client ids, which avoids session takeovers."""
     for _ in range(load.passes):
         yield from range(visitor, load.clients, load.at_once)
 
 
 async def measure(load: VisitsLoad) -> Measured:
-    """Have all visits made; the time runs from the first connection to the last CONNACK."""
+    """Run all connects, timed from the first connection to the last CONNACK."""
     context = _context(load)
     loop = asyncio.get_running_loop()
     waits: list[float] = []
@@ -96,7 +96,7 @@ async def measure(load: VisitsLoad) -> Measured:
     began_at = time.monotonic()
     await asyncio.gather(*(visit(visitor) for visitor in range(load.at_once)))
     elapsed = time.monotonic() - began_at
-    await asyncio.sleep(0.5)  # The ends of the last visits are part of what they cost.
+    await asyncio.sleep(0.5)  # include the CPU cost of the last disconnects
     return {
         "messages": len(waits),
         "seconds": elapsed,

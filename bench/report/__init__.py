@@ -1,1 +1,1 @@
-"""What a run leaves: a table on the terminal as it goes, and at the end JSON, Markdown and plots."""
+"""Benchmark reports: terminal tables during the run, then JSON, Markdown and plots."""

@@ -31,7 +31,7 @@ _STYLE: dict[Any, Any] = {
 _OURS, _THEIRS, _TARGET, _MARK = "#1f6fb4", "#9aa5b1", "#c0392b", "#e8a33d"
 _CURVES = ("#1f6fb4", "#2ca089", "#8a63b5", "#7d8894")
 _PEERS = (*PEERS, "plain copy")
-"""What the names of bars begin with that are not ours."""
+"""Label prefixes of the peers' bars."""
 _SHARES = (0, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99)
 
 

@@ -55,7 +55,7 @@ def test_one_that_reached_nobody_has_measured_nothing() -> None:
 
 
 def test_a_stack_without_a_console_has_none_open() -> None:
-    with pytest.raises(RuntimeError, match="no administration"), console_open(stack_at()):
+    with pytest.raises(RuntimeError, match="no admin server"), console_open(stack_at()):
         pass
 
 
@@ -66,9 +66,9 @@ def test_a_browser_that_ends_or_hangs_is_told(script: str, monkeypatch: pytest.M
         [sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     )
     with visitor:
-        with pytest.raises(LoadError, match="has ended, or does not answer"):
+        with pytest.raises(LoadError, match="exited or is unresponsive"):
             observers._ask(visitor, "a-long-password")
-        observers._see_off(visitor)
+        observers._close(visitor)
     assert visitor.returncode
 
 
@@ -76,5 +76,5 @@ def test_one_that_does_not_leave_is_ended(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(observers, "_SECONDS_TO_LEAVE", 0.1)
     command = [sys.executable, "-c", "import time; time.sleep(3_000)"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as visitor:
-        observers._see_off(visitor)
+        observers._close(visitor)
     assert visitor.returncode

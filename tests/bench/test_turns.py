@@ -91,7 +91,7 @@ def test_turns_that_the_load_did_not_see_are_left_out() -> None:
     begun_at = [number * turn - turn for number in range(7)]
     (look,) = looks(begun_at[1:4], recorded)
     assert isinstance(look, Look)
-    with pytest.raises(RuntimeError, match="was not there"):
+    with pytest.raises(RuntimeError, match="was not running"):
         looks(begun_at[:3], recorded)  # it was not yet there in the first of them
-    with pytest.raises(RuntimeError, match="was not there"):
+    with pytest.raises(RuntimeError, match="was not running"):
         looks(begun_at[2:], recorded)  # and no more in the third

@@ -10,7 +10,7 @@ from bench.benches.replay import _growth
 def test_messages_under_way_are_no_growth() -> None:
     alive, against = _growth([90.0, 95.0, 150.0, 120.0, 125.0, 122.0, 290.0, 120.0])
     assert alive.value == 120.0
-    assert "up to 290" in alive.note
+    assert alive.note.endswith(": 290")
     assert against.value == 1.0
     assert against.is_met
 

@@ -74,5 +74,5 @@ def test_a_signal_while_the_result_is_written() -> None:
 
 def test_what_is_not_understood_is_an_error_of_the_load(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "executable", "/bin/echo")
-    with pytest.raises(LoadError, match="Load was not understood"):
+    with pytest.raises(LoadError, match="Load printed invalid JSON"):
         run(Load(), 60.0)
