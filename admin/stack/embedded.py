@@ -421,8 +421,7 @@ class _Launcher:
         if broker:
             supervisor.start(broker.prepare())
         # Both JVMs take seconds to load their classes, so they start together; the router waits for its topics.
-        job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
-        self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster))
+        self._start_router("router", cluster)
         if broker:
             supervisor.wait_for("kafka", kafka.STARTED, kafka.SECONDS_TO_START)
             _prepare_topics(self.kafka, options, self.partitions, self.on_event)
@@ -436,9 +435,16 @@ class _Launcher:
             supervisor.wait_for(address.node, gateway.ROUTED, gateway.SECONDS_TO_START)
         report("End-to-end routing works")
         for name in router_names(options.routers)[1:]:
-            self.start(router_part(self.data, bootstrap, self.partitions, job_options, cluster, name))
+            self._start_router(name, cluster)
             supervisor.wait_for(name, router.STARTED, router.SECONDS_TO_START)
             report(f"Standby {name} is ready")
+
+    def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
+        options, bootstrap = self.options, self.kafka.connection.bootstrap
+        job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
+        part = router_part(self.data, bootstrap, self.partitions, job_options, cluster, name)
+        # A starting JVM would take the CPU that the standby needs for its takeover.
+        self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)
 
     def _start_nodes(self, mqtt: list[MqttAddress], store: str | None, report: Callable[[str], None]) -> None:
         """Edges start last, so that they stop while a coordinator still serves them."""

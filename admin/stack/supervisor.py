@@ -42,6 +42,8 @@ class Part:
     """Seconds between SIGTERM and SIGKILL."""
     stamp: str = ""
     """Regular expression for the log prefix to strip before matching marks."""
+    restart_delay: float = 0.0
+    """The least number of seconds between an exit and the restart."""
 
 
 class Supervised:
@@ -186,6 +188,7 @@ class Supervisor:
             if supervised.stopping.is_set():
                 return
             backoff = INITIAL_BACKOFF if time.monotonic() - started_at > STABLE_SECONDS else backoff
+            backoff = max(backoff, supervised.part.restart_delay)
             with self._changed:
                 supervised.restarts += 1
                 supervised.reached.clear()

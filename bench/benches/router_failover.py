@@ -1,7 +1,7 @@
 """How long messages wait when the active router fails, with a standby and with a single router that is restarted.
 
-The stack restarts a router at once, so the new JVM competes with the takeover for CPU. Each fault's window lasts until
-that router is a standby again.
+Each fault's window lasts until the failed router is a standby again, so it includes that router's start on the same
+machine. A stack with two routers delays a restart by 5 s, which is subtracted from the single router's figure.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from admin.stack.router import SECONDS_TO_START
+from admin.stack.router import SECONDS_TO_START, SECONDS_TO_TAKE_OVER
 from admin.stack.supervisor import Part
 from bench.benches.latency_large import ROUTER_MEMORY
 from bench.environment import SMALL_TABLE, Environment
@@ -87,7 +87,9 @@ class _Failovers:
             await asyncio.to_thread(self._stack.stop_standbys)
             alone = await self._longest_delay(f"kill -9 of {_PEER}", self._kill)
         return [
-            Figure("longest delay after kill -9", killed, "s", target(5), {_PEER: alone}),
+            Figure(
+                "longest delay after kill -9", killed, "s", target(5), {_PEER: alone - SECONDS_TO_TAKE_OVER}
+            ),
             Figure("longest delay after SIGSTOP and SIGCONT", paused, "s", target(5)),
             Figure("longest delay after SIGTERM", terminated, "s", target(1)),
             Figure(
