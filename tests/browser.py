@@ -1,4 +1,4 @@
-"""A browser as a person uses it: Debian's Chromium, without a window, driven by Playwright."""
+"""Drives the console with headless Chromium and Playwright."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ WIDE, NARROW = {"width": 1280, "height": 860}, {"width": 390, "height": 844}
 
 @contextmanager
 def running_browser() -> Iterator[Browser]:
-    """Chromium; the test is skipped where there is none.
+    """Run Chromium, or skip the test if it is not installed.
 
-    It belongs to one module's tests: while it runs, this thread has an event loop that others would stumble over.
+    Scope it to one module: Playwright's event loop occupies this thread while it runs.
     """
     program = chromium()
     if program is None:
@@ -28,10 +28,10 @@ def running_browser() -> Iterator[Browser]:
 
 
 class Visitor:
-    """Somebody before a browser of its own, who looks at a console."""
+    """A console user with a separate browser context."""
 
     def __init__(self, browser: Browser, url: str, *, narrow: bool = False, dark: bool = False) -> None:
-        """`url`: where the administration listens."""
+        """`url` is the admin server's address."""
         self.url = url
         self.context: BrowserContext = browser.new_context(
             viewport=NARROW if narrow else WIDE,  # type: ignore[arg-type]  # its type is not public
@@ -51,16 +51,16 @@ class Visitor:
             self.strangers.add(url)
 
     def log_in(self, name: str, password: str, place: str = "/") -> None:
-        """Log in, and go to a place of the console."""
+        """Log in and open a console path."""
         log_in(self.page, self.url, name, password, place)
 
     def go(self, place: str) -> None:
-        """Go to a place of the console."""
+        """Open a console path."""
         self.page.goto(f"{self.url}/console{place}")
         self.wait_ready()
 
     def wait_ready(self) -> None:
-        """Wait until a page is there, and hears what is clicked."""
+        """Wait until the page is rendered and interactive."""
         wait_ready(self.page)
 
     def button(self, name: str) -> Locator:
@@ -76,7 +76,7 @@ class Visitor:
         return self.page.get_by_role("dialog")
 
     def leave(self) -> None:
-        """Close the browser's window; what went wrong on its pages comes out."""
+        """Close the window and report any page errors."""
         self.context.close()
         assert not self.faults
         assert not self.strangers

@@ -1,4 +1,4 @@
-"""Fixtures that all live tests share: one Kafka broker for the whole session, and names that nobody else has."""
+"""Shared fixtures: one Kafka broker for the whole run, and unique names."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ os.environ.setdefault("JDK_JAVA_OPTIONS", " ".join(_JAVA_OPTIONS))
 
 @dataclass(frozen=True)
 class LiveKafka:
-    """A real broker that takes clients."""
+    """A running Kafka broker."""
 
     bootstrap: str
     """HOST:PORT"""
@@ -55,9 +55,9 @@ def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveKafka]:
 
 @pytest.fixture(scope="session")
 def mock_kafka() -> Iterator[str]:
-    """A Kafka of librdkafka's own, in this process; its address. No JVM, and topics are there when they are asked for.
+    """The address of librdkafka's in-process mock cluster, which needs no JVM.
 
-    Tests share it: take a prefix of your own for topics. Nobody can create one by hand.
+    Topics are created on first use and cannot be created explicitly. Tests share it, so use a unique topic prefix.
     """
     keeper = Producer({"bootstrap.servers": "ignored", "test.mock.num.brokers": 1, "log_level": 2})
     [broker] = keeper.list_topics(timeout=60).brokers.values()
@@ -141,7 +141,7 @@ def unique() -> Callable[[str], str]:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Show why a test failed that was right when it was tried again (`--reruns`, in CI)."""
+    """Show the failures of tests that passed on a rerun (`--reruns`, in CI)."""
     for report in terminalreporter.getreports("rerun"):
         terminalreporter.section(f"first try of {report.nodeid}")
         terminalreporter.write_line(report.longreprtext)

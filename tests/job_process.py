@@ -20,10 +20,7 @@ def job_process(
     environment: Mapping[str, str],
     started_by: Sequence[str] = (),
 ) -> Iterator[subprocess.Popen[str]]:
-    """Start a job as a process in that folder, by a command that runs others if one is given.
-
-    Whatever is left of it is gone when the block ends.
-    """
+    """Start a job in that folder, through a wrapper command if one is given, and kill it when the block ends."""
     with (place / "job.log").open("a") as output:
         process = subprocess.Popen(
             [*started_by, sys.executable, "-m", module, *arguments],

@@ -1,4 +1,4 @@
-"""Kafka topics that have just been made, which a busy broker needs a moment for."""
+"""Waits for newly created Kafka topics to become usable."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ PATIENCE = 120.0
 
 
 def await_leaders(kafka: str, topics: Iterable[KafkaTopic]) -> None:
-    """Wait until all partitions can be asked for: at first nobody leads them."""
+    """Wait until every partition has a leader."""
     _await(kafka, topics, lambda _end: True)
 
 
 def await_empty(kafka: str, topic: KafkaTopic) -> None:
-    """Wait until a topic is a new one, whose name another had before: for a moment the old one still answers to it."""
+    """Wait until a recreated topic is empty; the deleted one can briefly remain visible."""
     _await(kafka, [topic], lambda end: end == 0)
 
 

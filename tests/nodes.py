@@ -23,7 +23,7 @@ from tests.new_topics import await_leaders
 
 @dataclass(frozen=True)
 class Cluster:
-    """Where the parts under test find their topics."""
+    """The Kafka address and topics of the components under test."""
 
     kafka: str
     topics: KafkaTopics
@@ -36,7 +36,7 @@ _PATIENCE_OF_POLLS = (
     "coordinator.shares.dispatcher._IDLE",
     "coordinator.intake.service._IDLE",
 )
-"""Seconds that a thread may wait for Kafka before it looks whether it is to stop; here gateways stop in each test."""
+"""Poll intervals that delay a thread's shutdown; shortened because every test stops its gateways."""
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Live tests: the session's shared stack, and clients that are gone when their test is over."""
+"""Fixtures for live tests: the shared stack, and clients that are closed after each test."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Connecting = Callable[..., Awaitable[Peer]]
 
 @pytest.fixture(scope="module")
 def administration(stack: Stack) -> Administration:
-    """Where the stack's console is; it answers."""
+    """The stack's admin server, once it is ready."""
     return administered(stack)
 
 
@@ -74,11 +74,11 @@ def topic(unique: Callable[[str], str]) -> str:
 
 @pytest.fixture
 def client_id(unique: Callable[[str], str]) -> str:
-    """An id that nobody else has."""
+    """A unique client id."""
     return unique("device")
 
 
 @pytest.fixture
 def stack_rss(stack: Stack) -> Callable[[str], int]:
-    """Tell the resident memory of a part, in bytes."""
+    """A function that returns a component's resident memory in bytes."""
     return lambda part: int(psutil.Process(stack.pid(part)).memory_info().rss)

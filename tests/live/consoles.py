@@ -11,7 +11,7 @@ USER, PASSWORD = "ann", "a-long-password"
 
 
 def administered(stack: Stack) -> Administration:
-    """The stack's administration, as soon as it answers; `USER` is its administrator."""
+    """Wait for the stack's admin server, with `USER` as its administrator."""
     assert stack.administration is not None
     stack.wait_ready("admin", 240)
     database = open_database(stack.administration.database)

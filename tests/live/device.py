@@ -1,4 +1,4 @@
-"""A client whose session outlives its connections, packet by packet."""
+"""A packet-level client with a persistent session."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ V3_1_1, V5 = 4, 5
 
 
 class Device:
-    """A client at the level of packets, which acknowledges what and when a test wants it to."""
+    """A client whose acknowledgements the test controls."""
 
     def __init__(self, raw: Raw) -> None:
         self.raw = raw
         self.session_present = bool(raw.connack[2] & 1)
-        """Whether the gateway said that it goes on with a session."""
+        """The CONNACK's Session Present flag."""
 
     async def next(self) -> Any:
         """The next packet."""
@@ -54,7 +54,7 @@ class Device:
         assert answer.reason_codes in ((), (0,))
 
     async def take(self, count: int) -> list[str]:
-        """So many messages, each acknowledged to the end."""
+        """Receive `count` messages and complete their QoS flows."""
         payloads: list[str] = []
         unfinished = 0
         while len(payloads) < count or unfinished:
@@ -71,7 +71,7 @@ class Device:
         return payloads
 
     async def leave(self) -> None:
-        """Say goodbye, and wait until the gateway has heard it."""
+        """Send DISCONNECT and wait until the gateway has processed it."""
         self.raw.send("E000")
         await self.raw.until_end()
 
@@ -103,5 +103,5 @@ async def publish_all(publisher: Any, topic: str, payloads: list[str], qos: int 
 
 
 def numbered(name: str, count: int) -> list[str]:
-    """So many payloads."""
+    """`count` numbered payloads."""
     return [f"{name} {number}" for number in range(count)]

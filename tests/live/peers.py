@@ -18,7 +18,7 @@ from edge.mqtt.protocol import ProtocolVersion
 
 V3_1, V3_1_1, V5 = ProtocolVersion.V3_1, ProtocolVersion.V3_1_1, ProtocolVersion.V5
 PATIENCE = 60.0
-"""Seconds for what must come; a bound for failures only, so generous."""
+"""The timeout in seconds; generous, since only a failing test reaches it."""
 
 T = TypeVar("T")
 _numbers = itertools.count(1)
@@ -71,7 +71,7 @@ class Peer:
         return await within(self.client.publish(topic, content, qos, **fields))
 
     async def take(self, count: int = 1, seconds: float = PATIENCE) -> list[Publish]:
-        """Wait for so many messages, and take them out of the inbox."""
+        """Wait for `count` messages and remove them from the inbox."""
         try:
             async with asyncio.timeout(seconds):
                 while len(self.inbox) < count:
@@ -88,11 +88,11 @@ class Peer:
         await self._came.wait()
 
     async def payloads(self, count: int = 1, seconds: float = PATIENCE) -> list[str]:
-        """The payloads of the next so many messages."""
+        """The payloads of the next `count` messages."""
         return [message.payload.decode() for message in await self.take(count, seconds)]
 
     async def payloads_until(self, last: str, seconds: float = PATIENCE) -> list[str]:
-        """The payloads of all messages up to one, which is not among them."""
+        """The payloads that arrive before `last`."""
         came: list[str] = []
         async with asyncio.timeout(seconds):
             while not came or came[-1] != last:
@@ -105,13 +105,13 @@ class Peer:
 
 
 async def within(awaitable: Awaitable[T], seconds: float = PATIENCE) -> T:
-    """Wait for something that must come."""
+    """Await with a timeout."""
     async with asyncio.timeout(seconds):
         return await awaitable
 
 
 async def eventually(holds: Callable[[], bool], what: str, seconds: float = PATIENCE) -> None:
-    """Wait until something outside this process holds, which nothing tells of."""
+    """Poll an external condition for which there is no event."""
     deadline = asyncio.get_running_loop().time() + seconds
     while not holds():
         assert asyncio.get_running_loop().time() < deadline, f"not within {seconds:g} s: {what}"
@@ -119,19 +119,19 @@ async def eventually(holds: Callable[[], bool], what: str, seconds: float = PATI
 
 
 def check_all_since(came: list[int], since: int, end: int) -> None:
-    """Every number from `since` to before `end` came, in order, once.
+    """Check that every number in `[since, end)` arrived once and in order.
 
-    Older ones may come before them: what is under way, or repeated by a new life of the router, reaches whoever holds
-    its filter by then. They are in order and come once as well.
+    Earlier numbers may precede them, also once and in order: messages in flight, or routed again after a router
+    restart, reach any client that has subscribed by then.
     """
     assert came == sorted(set(came))
     assert [number for number in came if number >= since] == list(range(since, end))
 
 
 def sibling(topic: str, prefix: str, partitions: int = 4) -> str:
-    """A topic that begins with `prefix` and stands in the same partition of `tbmq.msg.all`.
+    """A topic that starts with `prefix` and shares the partition of `topic` in `tbmq.msg.all`.
 
-    What is published there after something on `topic` is delivered after it; so it can prove that nothing came before.
+    A message on it is delivered after earlier ones on `topic`, so it can prove that those were not delivered.
     """
 
     def partition(name: str) -> int:

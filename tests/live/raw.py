@@ -1,4 +1,4 @@
-"""A bare TCP connection to a gateway: bytes out, packets in, for what no decent client would send."""
+"""A raw TCP connection to a gateway, for packets that a conforming client would not send."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 
 PATIENCE = 120.0
-"""Seconds for what must come; a bound for failures only, so generous."""
+"""The timeout in seconds; generous, since only a failing test reaches it."""
 _numbers = itertools.count(1)
 _PINGREQ, _PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")
 
@@ -56,12 +56,12 @@ class Raw:
                 return b""
 
     async def until_end(self, seconds: float = PATIENCE) -> bytes:
-        """All that comes until the gateway ends the connection."""
+        """Read until the gateway closes the connection."""
         async with asyncio.timeout(seconds):
             return b"".join([packet async for packet in self._packets(seconds)])
 
     async def until_pong(self) -> bytes:
-        """All that comes until the answer to a ping, which shows that the connection is up."""
+        """Ping and read until the PINGRESP, which proves that the connection is open."""
         self.send(_PINGREQ)
         came = b""
         while True:
@@ -72,7 +72,7 @@ class Raw:
             came += packet
 
     def cut(self) -> None:
-        """End the connection without a word, as a client does that dies."""
+        """Drop the connection without a DISCONNECT."""
         self.writer.transport.abort()
 
     async def _packets(self, seconds: float) -> AsyncIterator[bytes]:
@@ -111,7 +111,7 @@ async def raw_connection(
 
 
 async def let_time_pass(address: MqttAddress) -> None:
-    """Return when more than a second has passed for the gateway: one and a half times a keep alive of one."""
+    """Wait 1.5 s on the gateway's clock, by letting a keep alive of one second expire."""
     async with raw_connection(address, 4, keep_alive=1) as silent:
         assert await silent.until_end() == b""
 

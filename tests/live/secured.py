@@ -29,21 +29,21 @@ PASSWORD = "right"
 
 @dataclass(frozen=True)
 class Secured:
-    """Where the two gateways are, and what clients of theirs need."""
+    """The two gateways' addresses, and client certificates for them."""
 
     plain: list[MqttAddress]
-    """Of MQTT over TCP, which asks as well."""
+    """The plain TCP listeners, which also authenticate."""
     tls: list[MqttAddress]
     """`port` and `websocket_port` are those with TLS."""
     authority: Authority
     device: Issued
-    """The certificate of a client that may come."""
+    """A certificate with matching credentials."""
     stranger: Issued
-    """That of one which the authority knows, and no credentials name."""
+    """A certificate signed by the CA, without matching credentials."""
     database: str
 
     def context(self, own: Issued | None) -> ssl.SSLContext:
-        """For a client with such a certificate."""
+        """A TLS context with this client certificate."""
         return client_context(self.authority, own)
 
     def sluicemq(self, *words: str) -> None:
@@ -73,7 +73,7 @@ def _store(url: str) -> None:
 
 @contextmanager
 def secured_gateways(stack: Stack, folder: Path) -> Iterator[Secured]:
-    """Run them: their nodes are new, so the stack's own gateways keep theirs."""
+    """Run two secured gateways, with node ids distinct from the stack's."""
     authority = Authority(folder / "authority")
     own = authority.issue("server", is_server=True)
     url = f"sqlite:///{folder}/identity.db"

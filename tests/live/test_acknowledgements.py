@@ -1,4 +1,4 @@
-"""What neither time nor UNSUBSCRIBE ends: M21, M32 (d), and M49 for what is under way."""
+"""Neither message expiry nor UNSUBSCRIBE ends a QoS flow in progress."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ async def finish(here: Device, packet_id: int) -> None:
 async def test_what_expires_under_way_goes_on(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
-    """Cases M21 and M32 (d): expiry ends no exchange that has begun; and while a client is there, nothing is repeated.
+    """Expiry does not end a started exchange, and nothing is resent on an open connection.
 
-    The third message is the control: it waits for a place until it has expired, and is never sent.
+    The third message is the control: it expires while waiting for send quota, and is never sent.
     """
     publisher = await connect(gw2)
     expiring = Properties(message_expiry_interval=1)
@@ -53,7 +53,7 @@ async def test_what_expires_under_way_goes_on(
 async def test_what_is_under_way_outlives_its_subscription(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
-    """Case M49: after UNSUBSCRIBE nothing new is sent, and what was sent is completed [MQTT-3.10.4-3]."""
+    """After UNSUBSCRIBE nothing new is sent, and what was sent is completed [MQTT-3.10.4-3]."""
     publisher = await connect(gw2)
     async with device(gw1, client_id, version) as here:
         await here.subscribe(topic)

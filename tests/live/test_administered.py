@@ -1,4 +1,4 @@
-"""The administration's API on the running stack: what an operator does reaches clients as what they do themselves."""
+"""The admin API on a running stack: an operator's actions have the same effect as the client's own."""
 
 from __future__ import annotations
 
@@ -29,23 +29,23 @@ KEPT = Properties(session_expiry_interval=3600)
 
 
 class Operator:
-    """A program with an operator's token."""
+    """An API client with an operator's token."""
 
     def __init__(self, http: TestClient) -> None:
         self._http = http
 
     async def ask(self, method: str, path: str, **fields: Any) -> Any:
-        """The response, whatever it is."""
+        """Send a request without checking its status."""
         return await asyncio.to_thread(self._http.request, method, path, **fields)
 
     async def do(self, method: str, path: str, **fields: Any) -> Any:
-        """What is answered, which must be that it is done."""
+        """Send a request that must succeed, and return its result."""
         answer = await self.ask(method, path, **fields)
         assert answer.is_success, answer.text
         return answer.json() if answer.content else None
 
     async def until(self, holds: Callable[[Any], bool], path: str, **params: str) -> dict[str, Any]:
-        """What is to be seen, once something holds of the response."""
+        """Poll a path until the response satisfies `holds`."""
         async with asyncio.timeout(2 * PATIENCE):
             while True:
                 answer = await self.ask("GET", path, params=params)
@@ -55,13 +55,13 @@ class Operator:
                 await asyncio.sleep(0.05)
 
     async def client(self, client_id: str) -> dict[str, Any]:
-        """A client, once it is to be seen."""
+        """Wait until the API shows a client, and return it."""
         return await self.until(lambda answer: answer.status_code == 200, "/client", client_id=client_id)
 
 
 @pytest.fixture
 def operator(stack: Stack, tmp_path: Path) -> Iterator[Operator]:
-    """At an API of the test's own."""
+    """An operator on the test's own API instance."""
     database = open_database(f"sqlite:///{tmp_path}/identity.db")
     store = stack.store
     assert store is not None
@@ -87,7 +87,7 @@ async def test_what_an_operator_does_reaches_clients(
     await operator.until(lambda answer: answer.json()["state"] == "up", "/view")
     where = {"client_id": name}
 
-    # it comes, and is seen
+    # The API shows a connected client.
     peer = await connect(gw1, client_id=name, user_name="ann", keep_alive=50, properties=KEPT)
     seen = await operator.client(name)
     assert (seen["node"], seen["user_name"], seen["keep_alive"], seen["address"]) == (
@@ -96,7 +96,7 @@ async def test_what_an_operator_does_reaches_clients(
     listed = await operator.do("GET", "/clients", params={"search": name, "connected": True})
     assert [one["client_id"] for one in listed["items"]] == [name]
 
-    # what it is subscribed to arrives from the answer on, whoever publishes (I2)
+    # A subscription is effective from the response on, for any publisher (I2).
     publisher = await connect(gw2)
     for number in range(5):
         filter = f"{topic}/{number}"
@@ -109,7 +109,7 @@ async def test_what_an_operator_does_reaches_clients(
     expected = ["operator 0", "client 1", "operator 2", "client 3", "operator 4"]
     assert await peer.payloads(5) == expected
 
-    # what is retained comes to whoever subscribes, until it is deleted
+    # A retained message reaches new subscribers until it is deleted.
     await operator.do("POST", "/messages", json={"topic": f"{topic}/r", "payload": "kept", "retain": True})
     shown = await operator.do("GET", "/retained/message", params={"topic": f"{topic}/r"})
     assert shown["payload"]["text"] == "kept"
@@ -128,7 +128,7 @@ async def test_what_an_operator_does_reaches_clients(
 async def sent_away_and_cleared(
     operator: Operator, connect: Connecting, peer: Peer, gateways: tuple[MqttAddress, MqttAddress], topic: str
 ) -> None:
-    """The client is sent away, is owed messages, comes back for them, and is cleared."""
+    """The client is disconnected, reconnects for its queued messages, and has its session cleared."""
     gw1, gw2 = gateways
     where, publisher = {"client_id": peer.client_id}, await connect(gw2)
     await operator.do("POST", "/client/disconnect", params=where)

@@ -1,4 +1,4 @@
-"""The administration's API beside a whole stack: what it shows is what there is."""
+"""The admin API reports the true state of a running stack."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ PASSWORD = "a-long-password"
 
 @pytest.fixture
 def program(stack: Stack, tmp_path: Path) -> Iterator[TestClient]:
-    """A program with an operator's token."""
+    """An API client with an operator's token."""
     database = open_database(f"sqlite:///{tmp_path}/identity.db")
     cluster = ObservedCluster(ClusterSettings(stack.kafka))
     services = Services(database, cluster=cluster)

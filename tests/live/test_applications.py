@@ -25,7 +25,7 @@ pytestmark = pytest.mark.live
 
 @pytest.fixture(params=["plain", "hashed"])
 def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> str:
-    """An id that nobody else has, with and without characters that its Kafka topic cannot be named by."""
+    """A unique client id, with and without characters that are invalid in a Kafka topic name."""
     name = unique("app")
     return name if request.param == "hashed" else name.replace("-", "x")
 
@@ -155,7 +155,7 @@ async def test_they_share(
     topic: str,
     unique: Callable[[str], str],
 ) -> None:
-    """Each message to one of them; with none connected it waits, for whoever comes first."""
+    """Each message goes to one member; while all are offline, it is queued for the first to reconnect."""
     first_level = topic.partition("/")[0]
     entity = KafkaTopics().of_application_share(f"{first_level}/+")
     create_topics(stack.kafka, [entity])

@@ -1,4 +1,4 @@
-"""Delayed publishes through the router: when, what is kept of them, and what is refused."""
+"""Delayed publishes through the router: timing, preserved properties and rejections."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.live
 async def test_they_come_when_they_are_due_with_all_that_they_carried(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """Whoever subscribes before that gets them, too (I2)."""
+    """A client that subscribes before they are due also receives them (I2)."""
     subscriber, publisher = await connect(gw2), await connect(gw1)
     properties = Properties(
         message_expiry_interval=60,

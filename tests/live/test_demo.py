@@ -1,4 +1,4 @@
-"""The demo's replay against a real stack: it says that all of it held, and could say otherwise."""
+"""The demo's replay passes its checks on a real stack, and those checks can fail."""
 
 from __future__ import annotations
 

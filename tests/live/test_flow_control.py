@@ -1,4 +1,4 @@
-"""Receive Maximum, Maximum Packet Size and topic aliases: M35, M36, M37."""
+"""Receive Maximum, Maximum Packet Size and topic aliases."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.live
 
 
 def publish_in(frame: bytes) -> Publish:
-    """The PUBLISH that a frame below 128 bytes is."""
+    """Decode a PUBLISH of under 128 bytes."""
     assert frame[0] >> 4 == PacketType.PUBLISH, frame
     packet = READERS[PacketType.PUBLISH](frame[0], frame[2:], ProtocolVersion.V5)
     assert isinstance(packet, Publish)
@@ -37,7 +37,7 @@ async def subscribe(raw: Raw, filter: str, qos: int) -> None:
 async def test_receive_maximum_of_a_subscriber(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M35 (a): never more than two outstanding; QoS 0 and PINGRESP pass; every kind of acknowledgement frees one."""
+    """Never more than two outstanding; QoS 0 and PINGRESP pass; every kind of acknowledgement frees one."""
     publisher = await connect(gw1)
     async with raw_connection(gw2, 5, properties=Properties(receive_maximum=2)) as raw:
         await subscribe(raw, topic, 2)
@@ -65,7 +65,7 @@ async def test_receive_maximum_of_a_subscriber(
 
 
 async def connack_properties(address: MqttAddress, **said: Any) -> Properties:
-    """What the gateway tells a client that said this of itself."""
+    """The CONNACK properties for a CONNECT with these properties."""
     async with raw_connection(address, 5, properties=Properties(**said)) as raw:
         packet = READERS[PacketType.CONNACK](raw.connack[0], raw.connack[2:], ProtocolVersion.V5)
     assert isinstance(packet, ConnAck)
@@ -73,7 +73,7 @@ async def connack_properties(address: MqttAddress, **said: Any) -> Properties:
 
 
 async def test_receive_maximum_of_the_gateway(gw1: MqttAddress, topic: str) -> None:
-    """M35 (d): one PUBLISH at QoS 2 more than it allows is answered by DISCONNECT 0x93."""
+    """One PUBLISH at QoS 2 more than it allows is answered by DISCONNECT 0x93."""
     allowed = (await connack_properties(gw1)).receive_maximum
     assert allowed
     assert (await connack_properties(gw1, receive_maximum=7)).receive_maximum == allowed != 7
@@ -88,7 +88,7 @@ async def test_receive_maximum_of_the_gateway(gw1: MqttAddress, topic: str) -> N
 async def test_maximum_packet_size_of_a_subscriber(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
-    """M36: 99 bytes arrive, 100 are left out without a word, and what follows arrives."""
+    """A 99-byte packet arrives, a 100-byte one is silently dropped, and later ones arrive."""
     publisher = await connect(gw1)
     async with raw_connection(
         gw2, 5, properties=Properties(maximum_packet_size=99, receive_maximum=1)
@@ -107,7 +107,7 @@ async def test_maximum_packet_size_of_a_subscriber(
 
 @pytest.mark.mqtt(v5="3.1.2-24 3.9.2-1 3.14.2-3")
 async def test_no_answer_is_larger_than_allowed(gw1: MqttAddress) -> None:
-    """Case M36: with a limit of 20, refusals come without their explanation; without a limit they have one."""
+    """With a limit of 20 bytes, rejections omit the reason string that they otherwise have."""
     for limit, ends in ((20, "e00181|e0028100"), (None, "e0..81..1f.*")):
         async with raw_connection(gw1, 5, properties=Properties(maximum_packet_size=limit)) as raw:
             if limit:
@@ -130,7 +130,6 @@ ALIAS_CASES = [
     ("publishes", "reason"), [case[1:] for case in ALIAS_CASES], ids=[c[0] for c in ALIAS_CASES]
 )
 async def test_wrong_topic_aliases(gw1: MqttAddress, publishes: list[tuple[str, int]], reason: int) -> None:
-    """M37 (a) to (c)."""
     maximum = (await connack_properties(gw1)).topic_alias_maximum
     assert maximum
     async with raw_connection(gw1, 5) as raw:
@@ -144,7 +143,7 @@ async def test_wrong_topic_aliases(gw1: MqttAddress, publishes: list[tuple[str, 
 
 @pytest.mark.mqtt(v5="3.3.2-7")
 async def test_topic_aliases(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
-    """Case M37 (d): an alias may be given anew."""
+    """An alias can be reassigned."""
     subscriber = await connect(gw2)
     await subscriber.subscribe(f"{topic}/+", qos=1)
     async with raw_connection(gw1, 5) as raw:
@@ -164,7 +163,7 @@ async def test_topic_aliases(connect: Connecting, gw1: MqttAddress, gw2: MqttAdd
 async def test_topic_aliases_do_not_outlive_their_connection(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
-    """Case M37 (e): the session goes on, on this gateway or another, and its aliases do not."""
+    """Aliases do not survive a reconnect, even if the session does."""
     async with device(gw1, client_id, V5) as here:
         here.raw.send(Publish(topic, b"x", 1, packet_id=1, properties=ONE))
         here.raw.send(Publish("", b"x", 1, packet_id=2, properties=ONE))
@@ -179,7 +178,7 @@ async def test_topic_aliases_do_not_outlive_their_connection(
 async def test_a_topic_alias_stands_for_its_topic_in_what_is_kept(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
-    """Case M37 (g): who was away gets the whole topic, and no alias that it has not allowed."""
+    """A queued message has the full topic, and no alias unless the client allows it."""
     async with device(gw2, client_id, V5) as there:
         await there.subscribe(topic, 1)
         await there.leave()

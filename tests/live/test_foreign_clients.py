@@ -31,7 +31,7 @@ async def test_mosquitto(gw1: MqttAddress, gw2: MqttAddress, topic: str, version
     if missing:
         pytest.skip(f"not installed: {', '.join(missing)} (Debian: mosquitto-clients, coreutils)")
     mqtt = f"mqttv{version}" if version != "5" else "mqttv5"
-    # -d tells of the SUBACK, at once thanks to stdbuf; -C ends it after one message, -W bounds the wait.
+    # -d prints the SUBACK (promptly, thanks to stdbuf), -C exits after one message, and -W bounds the wait.
     command = [
         "stdbuf",
         "-oL",
@@ -106,7 +106,7 @@ class PahoClient:
             return self.messages.pop(0)
 
     def close(self) -> None:
-        """Say goodbye."""
+        """Disconnect."""
         self.client.disconnect()
         self.wait_for("disconnected")
         self.client.loop_stop()

@@ -1,4 +1,4 @@
-"""M09 and P12: what is too large is refused, never acknowledged and dropped; what is just not too large arrives."""
+"""Oversize messages are rejected, never acknowledged and dropped; messages at the limit are delivered."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ async def test_beyond_the_limit(
     length: int,
     qos: int,
 ) -> None:
-    """P12: DISCONNECT 0x95 in MQTT 5, a close in 3.1.1; the small one behind it gets through on a new connection."""
+    """DISCONNECT 0x95 in MQTT 5, a close in 3.1.1; the small one behind it gets through on a new connection."""
     subscriber = await connect(gw2)
     await subscriber.subscribe(topic)
     async with raw_connection(gw1, version) as raw:
         raw.send(Publish(topic, bytes(length), qos, packet_id=1))
         came = await raw.until_end()
-    # A close with bytes unread may cost the client the farewell, but an acknowledgement it must not have been sent.
+    # Closing with unread bytes can lose the DISCONNECT, but there must be no acknowledgement.
     assert came == b"" or (version is V5 and came[0] == 0xE0 and came[2] == 0x95)
     publisher = await connect(gw1)
     await publisher.publish(topic, "small", qos)
@@ -55,7 +55,7 @@ async def test_exactly_the_limit(
 
 
 async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress) -> None:
-    """M09 (c): a topic of 60,000 empty levels, `#`, and a filter of 2,000 levels; others are served meanwhile."""
+    """A topic of 60,000 empty levels, `#`, and a filter of 2,000 levels; others are served meanwhile."""
     everything, deep, publisher, other = [await connect(gw) for gw in (gw2, gw2, gw1, gw1)]
     await everything.subscribe("#", qos=1)
     await deep.subscribe("/".join("+" * 2_000), qos=1)
@@ -73,7 +73,7 @@ async def test_deep_topics(connect: Connecting, gw1: MqttAddress, gw2: MqttAddre
 async def test_a_mebibyte_at_each_qos(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """P12: a mebibyte goes through Kafka, the router and Kafka, whatever the envelope adds."""
+    """A mebibyte goes through Kafka, the router and Kafka, whatever the envelope adds."""
     subscriber, publisher = await connect(gw2), await connect(gw1)
     same = await connect(gw1)
     for peer in (subscriber, same):
@@ -92,7 +92,7 @@ async def test_a_mebibyte_at_each_qos(
 async def test_the_longest_topics_there_are(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, name: str
 ) -> None:
-    """Case M09: 65,535 bytes, as a topic and as a filter, go all the way; others are served meanwhile."""
+    """65,535 bytes, as a topic and as a filter, go all the way; others are served meanwhile."""
     publisher, exact, everything = [await connect(gw1) for _ in range(3)]
     other = await connect(gw2)
     await exact.subscribe(name, qos=1)

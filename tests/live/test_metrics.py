@@ -1,4 +1,4 @@
-"""A scrape of each running part is what docs/metrics.md says, and its numbers are true."""
+"""Each running component exports the metrics in docs/metrics.md, with correct values."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
 
 
 def scrape_of(stack: Stack, part: str) -> Scrape:
-    """Where a part serves; the sink is ready some time after the stack is."""
+    """A component's metrics endpoint. The sink becomes ready later than the stack."""
     stack.wait_ready(part, 300)
     return Scrape(stack.metrics[part].removesuffix("/metrics"))
 
@@ -32,7 +32,7 @@ def value(scrape: str, name: str, **labels: str) -> float:
 
 
 def until(is_so: Callable[[], bool]) -> None:
-    """Look again and again, for as long as the test may take."""
+    """Poll until the condition holds."""
     while not is_so():
         time.sleep(0.1)
 

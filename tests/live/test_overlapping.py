@@ -1,4 +1,4 @@
-"""Filters of one client that overlap: one copy by all of them, live and kept, across gateways: M14, M15, M16, M53."""
+"""A client with overlapping filters receives one copy, whether live or queued, across gateways."""
 
 from __future__ import annotations
 
@@ -43,7 +43,6 @@ async def test_one_copy_at_the_highest_qos(
     exact: int,
     wildcard: int,
 ) -> None:
-    """M14."""
     subscriber, publisher = await connect(gw2, version), await connect(gw1)
     await subscriber.subscribe(topic, qos=exact)
     await subscriber.subscribe(f"{topic.split('/')[0]}/+", qos=wildcard)
@@ -59,7 +58,7 @@ async def test_one_copy_at_the_highest_qos(
 async def test_the_identifiers_of_all(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M15: one copy with all of the client's own identifiers, and nobody else's."""
+    """One copy with all of the client's own identifiers, and nobody else's."""
     one, many, publisher = await connect(gw2), await connect(gw2), await connect(gw1)
     exact, tail, plus = filters_of(topic)
     await one.subscribe(exact, qos=1, identifier=1)
@@ -79,7 +78,7 @@ async def test_the_identifiers_of_all(
 async def test_the_options_of_each(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M16, M53: RETAIN as published if one of them wants it; one with No Local does not count for one's own."""
+    """RETAIN is kept if any filter has Retain As Published; a No Local filter ignores the client's own messages."""
     peer, other = await connect(gw2), await connect(gw1)
     exact, tail, plus = filters_of(topic)
     await peer.subscribe(tail, qos=2, identifier=1, no_local=True, retain_as_published=True)
@@ -99,7 +98,7 @@ async def test_the_options_of_each(
 async def test_what_a_group_gives_comes_besides(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """A shared subscription is another one: its copy is its own."""
+    """A shared subscription gets a separate copy."""
     peer, publisher = await connect(gw2), await connect(gw1)
     exact, tail, _ = filters_of(topic)
     await peer.subscribe(exact, qos=1, identifier=1)
@@ -111,7 +110,7 @@ async def test_what_a_group_gives_comes_besides(
 
 @pytest.fixture(params=["device", "app"])
 def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> str:
-    """An id that nobody else has, of a DEVICE or an APPLICATION."""
+    """A unique DEVICE or APPLICATION client id."""
     return unique(request.param)
 
 
@@ -125,7 +124,7 @@ async def subscribe(here: Device, filter: str, qos: int, identifier: int | None)
 
 
 async def until_fences(here: Device, publisher: Peer, topic: str) -> list[Got]:
-    """All that the client gets before two fences, one for what comes directly and one for what is kept."""
+    """The messages before two fences: one on the direct path, one on the persisted path."""
     await publisher.publish(topic, "fence", 0)
     await publisher.publish(topic, "fence", 2)
     came: list[Got] = []
@@ -155,7 +154,7 @@ async def test_a_kept_session(
     client_id: str,
     granted: tuple[int, int, int],
 ) -> None:
-    """M14, M15: online, kept for it while it is away, and on another gateway; one copy by the log or directly."""
+    """One copy, whether the client is online, offline or on another gateway."""
     publisher = await connect(gw1)
     highest = max(granted)
 

@@ -1,4 +1,4 @@
-"""Bytes in, bytes out: what the gateway answers to packets at the edge of the standard and beyond it."""
+"""The gateway's byte-level responses to borderline and invalid packets."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ class Case:
 
     name: str
     version: int | None
-    """Of a CONNECT before it; None when what is sent is all there is."""
+    """The protocol version of a preceding CONNECT; None to send none."""
     sent: str
     """Hexadecimal."""
     answer: str
-    """A regular expression for all that comes, in hexadecimal."""
+    """A regular expression for the whole response, in hexadecimal."""
     ends: bool
     """Whether the gateway then ends the connection; else it must still answer a ping."""
 
@@ -48,7 +48,7 @@ def connect(name: str, level: int, flags: int, rest: str) -> str:
 
 
 def client_id(length: int) -> str:
-    """A client id of so many letters, in hexadecimal."""
+    """A client id of this length, in hexadecimal."""
     return f"{length:04x}" + "41" * length
 
 
@@ -135,7 +135,7 @@ async def test_case(gw1: MqttAddress, case: Case) -> None:
 
 @pytest.mark.parametrize("version", [4, 5])
 async def test_a_second_pubrel(gw1: MqttAddress, topic: str, version: int) -> None:
-    """Case M31: after a completed exchange the packet identifier is unknown; that is an answer, and no fault."""
+    """After a completed exchange the packet identifier is unknown, which is not a protocol error."""
     publish = (
         len(topic).to_bytes(2, "big") + topic.encode() + bytes.fromhex("1234" if version == 4 else "1234 00")
     )
@@ -166,7 +166,7 @@ async def test_a_publishers_dup_is_its_own(
 
 @pytest.mark.mqtt(v5="3.1.2-29")
 async def test_request_problem_information_0(gw1: MqttAddress) -> None:
-    """Case M40: no Reason String, no User Property, but for CONNACK and DISCONNECT, which explains itself."""
+    """Only CONNACK and DISCONNECT may carry a Reason String or User Property."""
     async with raw_connection(gw1) as raw:
         raw.send("10 11 00 04 4D 51 54 54 05 02 00 3C 02 17 00 00 02 70 69")
         assert re.fullmatch(ACCEPTED_5, (await raw.packet()).hex())
@@ -181,7 +181,7 @@ async def test_request_problem_information_0(gw1: MqttAddress) -> None:
 async def test_fifty_announcements_of_256_mebibytes(
     stack_rss: Callable[[str], int], gw1: MqttAddress
 ) -> None:
-    """Case M06c: nothing is allocated for what is only announced."""
+    """A declared packet length allocates no memory."""
     before = stack_rss(gw1.node)
     for _ in range(50):
         async with raw_connection(gw1, 4) as raw:
@@ -192,7 +192,7 @@ async def test_fifty_announcements_of_256_mebibytes(
 
 @pytest.mark.roles("combined+edge")
 async def test_fifty_that_stall(stack_rss: Callable[[str], int], gw1: MqttAddress, topic: str) -> None:
-    """Case M06c below the limit: what is announced and does not come costs nothing, and the keep alive ends it."""
+    """Incomplete packets within the size limit cost no memory, and the keep alive closes their connections."""
     before = stack_rss(gw1.node)
     head = bytes.fromhex("30F0FF03") + len(topic).to_bytes(2, "big") + topic.encode()  # 65,520 bytes
     async with AsyncExitStack() as connections:
@@ -208,7 +208,7 @@ async def test_fifty_that_stall(stack_rss: Callable[[str], int], gw1: MqttAddres
 
 
 async def test_assigned_client_ids_are_unique(gw1: MqttAddress, gw2: MqttAddress) -> None:
-    """Case M01 (b): each client without an id gets one of its own, on any gateway [MQTT-3.2.2-16]."""
+    """Each client without an id gets one of its own, on any gateway [MQTT-3.2.2-16]."""
     assigned = set()
     async with AsyncExitStack() as connections:
         for number in range(10):

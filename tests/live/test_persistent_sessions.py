@@ -1,4 +1,4 @@
-"""Sessions that outlive their connection: M20, M21, M26, M28, M32, M33, M35 and M39, from gateway to gateway."""
+"""Persistent sessions across gateways."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def test_what_came_while_it_was_away(
 
 
 @pytest.mark.mqtt(v3="3.1.2-6 3.2.2-1 3.2.2-2 3.2.2-3")
-async def test_persistent_clean_persistent(  # M28
+async def test_persistent_clean_persistent(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -79,7 +79,7 @@ async def test_persistent_clean_persistent(  # M28
 
 
 @pytest.mark.mqtt(v3="3.3.1-1 4.4.0-1 4.6.0-1")
-async def test_it_vanishes_in_the_middle_of_a_flow(  # M32
+async def test_it_vanishes_in_the_middle_of_a_flow(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -118,7 +118,7 @@ async def test_the_wrong_acknowledgement_finishes_nothing(
     qos: int,
     wrong: type[PubAck] | type[PubRec] | type[PubComp],
 ) -> None:
-    """Case M33: the connection is closed, with 0x82 in MQTT 5, and the message comes again; the right one ends it."""
+    """The connection is closed, with 0x82 in MQTT 5, and the message comes again; the right one ends it."""
     publisher = await connect(gw1)
     async with device(gw1, client_id, version) as here:
         await here.subscribe(topic, qos)
@@ -160,7 +160,7 @@ async def test_a_publisher_that_vanishes_before_its_pubrec(
 
 
 @pytest.mark.mqtt(v5="3.1.2-25 3.3.2-5")
-async def test_the_large_and_the_expired_hold_back_nobody(  # M21, M36
+async def test_the_large_and_the_expired_hold_back_nobody(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -174,7 +174,7 @@ async def test_the_large_and_the_expired_hold_back_nobody(  # M21, M36
         assert await here.take(1) == ["small"]
 
 
-async def test_properties_out_of_the_store(  # M39
+async def test_properties_out_of_the_store(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     said = Properties(
@@ -210,7 +210,7 @@ async def test_qos_0_is_not_kept(
 
 
 @pytest.mark.mqtt(v5="4.1.0-2")
-async def test_the_session_expires(  # M26
+async def test_the_session_expires(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -240,7 +240,7 @@ async def test_a_session_ends_when_the_client_says_so(
         assert not here.session_present
 
 
-async def test_receive_maximum_of_the_new_connection(  # M35 (b)
+async def test_receive_maximum_of_the_new_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)

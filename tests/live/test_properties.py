@@ -1,4 +1,4 @@
-"""M39: what an MQTT 5 publisher says about a message reaches its subscribers unaltered, across gateways."""
+"""MQTT 5 message properties reach subscribers unchanged, across gateways."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def test_all_properties(
 async def test_message_expiry_counts_down(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M20, live: the property is still there, with what is left."""
+    """A live message carries its remaining expiry interval."""
     subscriber, publisher = await connect(gw2), await connect(gw1)
     await subscriber.subscribe(topic)
     await publisher.publish(topic, "x", 1, properties=Properties(message_expiry_interval=1_000))

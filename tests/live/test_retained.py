@@ -1,4 +1,4 @@
-"""Retained messages over two gateways: M13, M15 to M17, M20, M36, M39, P03 and P12, and many of them at once."""
+"""Retained messages across two gateways."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def seen(messages: list[Publish]) -> list[tuple[str, bool]]:
 
 
 async def before_fence(peer: Peer, publisher: Peer, topic: str) -> list[Publish]:
-    """What comes before a fence, which is published behind everything on the topic."""
+    """Publish a fence on the topic, and return the messages that precede it."""
     fence = sibling(topic, f"{topic}-fence")
     await peer.subscribe(fence, qos=1)
     await publisher.publish(fence, "fence")
@@ -104,7 +104,6 @@ async def test_one_of_qos_0_replaces_it_and_outlives_its_publishers_session(
 async def test_each_filter_of_one_subscribe_counts(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, version: ProtocolVersion
 ) -> None:
-    """M13."""
     await publisher.publish(topic, "1", retain=True)
     subscriber = await connect(gw2, version)
     above = topic.rpartition("/")[0]
@@ -118,7 +117,6 @@ async def test_each_filter_of_one_subscribe_counts(
 async def test_the_subscriptions_identifier(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
-    """M15."""
     await publisher.publish(topic, "x", retain=True)
     subscriber = await connect(gw2)
     await subscriber.subscribe(topic, qos=1, identifier=268_435_455)
@@ -131,7 +129,7 @@ async def test_the_subscriptions_identifier(
 async def test_the_flag_for_old_and_new_subscriptions(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, is_kept: bool
 ) -> None:
-    """M16, also offline and back."""
+    """Also across a reconnect."""
     properties = LASTING if is_kept else NO_PROPERTIES
     plain, as_published = await connect(gw2, properties=properties), await connect(gw2, properties=properties)
     await plain.subscribe(topic, qos=1)
@@ -159,7 +157,6 @@ async def test_the_flag_for_old_and_new_subscriptions(
 async def test_retain_handling(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
-    """M17."""
     await publisher.publish(topic, "x", retain=True)
     peer = await connect(gw2, properties=LASTING)
     for handling, expected in ((0, 2), (1, 1), (2, 0)):
@@ -181,7 +178,7 @@ async def test_retain_handling(
 async def test_subscribing_again_in_traffic_loses_nothing(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, clean: bool
 ) -> None:
-    """M17, 3.1.1: what is retained is sent each time, and each live message comes, once and in order."""
+    """In MQTT 3.1.1, each SUBSCRIBE resends the retained message, and live messages arrive once and in order."""
     peer = await connect(gw2, V3_1_1, clean_start=clean)
     await peer.subscribe(topic, qos=1)
     for number in range(30):
@@ -191,13 +188,13 @@ async def test_subscribing_again_in_traffic_loses_nothing(
     assert [int(payload) for payload, is_copy in came if not is_copy] == list(range(30))
     copies = [int(payload) for payload, is_copy in came if is_copy]
     assert copies == list(range(30))
-    if clean:  # a copy never comes before the live message that it is of, nor after a newer one
+    if clean:  # a retained copy never precedes its live message or follows a newer one
         places = [int(payload) for payload, _ in came]
         assert places == sorted(places)
 
 
 async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
-    """M20: it counts down, and what has expired is gone, in Kafka too."""
+    """The expiry interval counts down, and an expired message is also deleted from Kafka."""
     publisher, early, late = await connect(gw1), await connect(gw2), await connect(gw2)
     lives = f"{topic}/lives"
     began_at = time.monotonic()
@@ -206,7 +203,7 @@ async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, t
     await early.subscribe(f"{topic}/#", qos=1)
     came = {message.topic: message for message in await before_fence(early, publisher, topic)}
     assert came[lives].properties.message_expiry_interval in range(900, 1_001)
-    if time.monotonic() < began_at + 3:  # or this machine has been away
+    if time.monotonic() < began_at + 3:  # unless the machine stalled
         assert came[topic].properties.message_expiry_interval in (1, 2, 3)
     await asyncio.sleep(
         max(0.0, began_at + 3.1 - time.monotonic())
@@ -219,7 +216,7 @@ async def test_expiry(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, t
 async def test_the_receivers_maximum_packet_size(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
-    """M36: a packet of exactly the maximum comes, one of a byte more does not, and what follows does."""
+    """A packet of exactly the maximum comes, one of a byte more does not, and what follows does."""
     head = 2 + 2 + len(topic) + 2 + 1
     await publisher.publish(topic, bytes(99 - head), retain=True)
     limit = Properties(maximum_packet_size=99)
@@ -235,7 +232,7 @@ async def test_the_receivers_maximum_packet_size(
 
 
 async def test_all_properties(connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str) -> None:
-    """M39; and from a will."""
+    """Properties are retained, including those of a will."""
     await publisher.publish(topic, "x", 2, retain=True, properties=PROPERTIES)
     new, old = await connect(gw2), await connect(gw2, V3_1_1)
     for peer in (new, old):
@@ -253,7 +250,7 @@ async def test_all_properties(connect: Connecting, gw2: MqttAddress, publisher: 
         return await late.take()
 
     [will] = await is_read()
-    while will.payload == b"x":  # the will is retained when it is durable, which nobody is told
+    while will.payload == b"x":  # there is no event for the will becoming durable
         [will] = await is_read()
     assert replace(will, packet_id=0) == Publish(topic, b"gone", 1, retain=True, properties=PROPERTIES)
 
@@ -268,7 +265,6 @@ async def test_no_local(publisher: Peer, topic: str) -> None:
 async def test_what_is_too_large_is_not_retained(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, qos: int
 ) -> None:
-    """P12."""
     await publisher.publish(topic, "before", qos, retain=True)
     async with raw_connection(gw1, 5) as raw:
         raw.send(Publish(topic, bytes(1_048_577), qos, retain=True, packet_id=1))
@@ -281,7 +277,7 @@ async def test_what_is_too_large_is_not_retained(
 async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """P03: the last value that a subscriber sees is always the last, wherever its SUBSCRIBE falls."""
+    """A subscriber always ends up with the latest value, whenever it subscribes."""
     chance = random.Random(3)
     publishers = [await connect(address) for address in (gw1, gw2)]
     subscriber = await connect(gw2)
@@ -311,7 +307,7 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
 async def test_a_counter_never_goes_back_for_who_comes_again_and_again(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
-    """P03, the counter."""
+    """Subscribers race with a retained counter."""
     stopping = asyncio.Event()
     count = 0
 
@@ -360,7 +356,7 @@ async def test_a_lasting_session_gets_copies_as_any_message(
 async def test_many_at_once_to_a_client_that_takes_its_time(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """More than may wait for a client, and it gets them all, at each QoS; meanwhile others are served."""
+    """A client receives more retained messages than its queue limit, at each QoS, without blocking others."""
     count = 12_000
     producer = new_producer(stack.kafka)
     names = KafkaTopics()

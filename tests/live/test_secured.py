@@ -48,7 +48,7 @@ def test_paho(
     version: int,
     proof: str,
 ) -> None:
-    """From one gateway to the other; the certificate alone is the proof where there is no other."""
+    """Across gateways. Without other credentials, the certificate alone authenticates."""
 
     def prepare(client: paho.Client) -> None:
         client.tls_set_context(
@@ -109,7 +109,7 @@ async def test_mosquitto(secured: Secured, topic: str) -> None:
 
 
 async def test_scram(secured: Secured, unique: Callable[[str], str]) -> None:
-    """No client that there is for Python takes AUTH before CONNACK: so foreign packets, and a foreign SCRAM."""
+    """No Python client supports AUTH before CONNACK, so this uses third-party packet and SCRAM libraries."""
     method = "SCRAM-SHA-512"
     context = secured.context(secured.stranger)
     for password, reason in (("wrong", 0x87), (PASSWORD, 0)):
@@ -134,13 +134,13 @@ async def test_scram(secured: Secured, unique: Callable[[str], str]) -> None:
 
 
 async def _first_byte(port: int | None, context: ssl.SSLContext) -> bytes:
-    """What the gateway says first; with TLS 1.3 only then a client hears that its handshake has failed."""
+    """The gateway's first byte. With TLS 1.3, a client learns of a failed handshake only when it reads."""
     reader, _ = await asyncio.open_connection("127.0.0.1", port, ssl=context)
     return await reader.readexactly(1)
 
 
 async def test_who_has_no_certificate_or_no_credentials_gets_no_further(secured: Secured) -> None:
-    """TLS ends the first; the second shakes hands, and is told."""
+    """The first client fails the TLS handshake; the second completes it and is rejected."""
     for port in (secured.tls[0].port, secured.tls[0].websocket_port):
         with pytest.raises((OSError, asyncio.IncompleteReadError)):
             await within(_first_byte(port, secured.context(None)))
@@ -156,7 +156,7 @@ async def test_who_has_no_certificate_or_no_credentials_gets_no_further(secured:
 
 
 async def test_a_rule_changes_on_both_gateways(secured: Secured, connect: Connecting) -> None:
-    """P14, an ACL: live connections, in both versions."""
+    """An ACL change applies to open connections, in both protocol versions."""
     login: dict[str, Any] = {"user_name": "changed", "password": PASSWORD.encode()}
     peers = [await connect(address, V5, **login) for address in secured.plain]
     old = [await connect(address, V3_1_1, **login) for address in secured.plain]
@@ -168,7 +168,7 @@ async def test_a_rule_changes_on_both_gateways(secured: Secured, connect: Connec
         for peer in peers:
             while await peer.publish("changed/y") != ReasonCode.NOT_AUTHORIZED:
                 pass
-    for each in old:  # it has no word for it
+    for each in old:  # MQTT 3.1.1 has no reason code for this
         each.client.publish("changed/y", b"", 1)
         await within(asyncio.wait([each.client.ended]))
 
@@ -188,7 +188,7 @@ async def test_a_blocked_client_is_sent_away_from_both(secured: Secured, connect
 async def test_stored_messages_of_a_filter_that_is_not_allowed_any_more(
     secured: Secured, connect: Connecting, unique: Callable[[str], str]
 ) -> None:
-    """Who comes back gets what its rules still allow, and nothing else; in both versions."""
+    """A reconnecting client receives only what its rules still allow, in both protocol versions."""
     login: dict[str, Any] = {"user_name": "narrowed", "password": PASSWORD.encode()}
     publisher = await connect(secured.plain[0], V5, user_name="ann", password=PASSWORD.encode())
     names = {V5: unique("n5"), V3_1_1: unique("n4")}

@@ -1,4 +1,4 @@
-"""Case M26: a session lasts as long as its client asked for, whatever ends its connection."""
+"""A session lasts as long as its client asked for, whatever ends its connection."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def end(here: Device, how: str) -> None:
 async def test_time_runs_from_the_end_of_the_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, how: str
 ) -> None:
-    """Longer than its expiry while connected: it is there. As long after its end: neither it nor a message."""
+    """The expiry interval starts at the disconnect; after it, the session and its messages are gone."""
     publisher = await connect(gw1)
     async with device(gw1, client_id, V5, session_expiry_interval=1) as here:
         await here.subscribe(topic, 1)
@@ -61,7 +61,7 @@ async def test_time_runs_from_the_end_of_the_connection(
 async def test_the_last_connect_decides(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str, expiry: int, how: str
 ) -> None:
-    """A session that is gone on with takes the new connection's expiry: it ends with it, or stays."""
+    """A resumed session takes the new connection's expiry interval."""
     async with device(gw1, client_id, V5, session_expiry_interval=1) as here:
         await end(here, how)
     async with device(gw2, client_id, V5, session_expiry_interval=expiry) as here:
@@ -93,7 +93,7 @@ async def test_what_was_kept_is_given_to_who_lets_the_session_end(
     unique: Callable[[str], str],
     name: str,
 ) -> None:
-    """It comes back without an expiry: it gets what waited, and what comes; then nothing is left of the session."""
+    """A client that resumes with expiry 0 gets queued and live messages, and its session ends on disconnect."""
     publisher, client_id = await connect(gw1), unique(name)
     async with device(gw1, client_id, V5) as here:
         await here.subscribe(topic, 2)

@@ -14,14 +14,14 @@ from tests.live.peers import Peer, eventually
 pytestmark = pytest.mark.live
 
 GROUPS = {1: "by-topic", 2: "by-client", 3: "stuck", 4: "near"}
-"""As in the settings, by subscription identifier, which tells for which group a message came."""
+"""The configured groups, by the subscription identifier that marks their messages."""
 
 Got = dict[str, dict[tuple[str, str], set[Peer]]]
-"""Group → (publisher's gateway, topic) → who got something of it."""
+"""Group → (publisher's gateway, topic) → the members that received a message."""
 
 
 async def got_by(members: list[Peer], count: int) -> Got:
-    """Who has got what, when so many messages have come."""
+    """Wait for `count` messages and group their recipients."""
     await eventually(lambda: sum(len(member.inbox) for member in members) >= count, f"{count} messages")
     got: Got = defaultdict(lambda: defaultdict(set))
     for member in members:

@@ -1,4 +1,4 @@
-"""Shared subscriptions over gateways, through the router: P06, and what MQTT says of a group's members (4.8.2)."""
+"""Shared subscriptions across gateways (MQTT 5, section 4.8.2)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def group(topic: str) -> str:
 
 
 async def taken(members: list[Peer], count: int) -> list[list[str]]:
-    """Wait until the members have so many messages together; returns what each has got, and takes it out."""
+    """Wait for `count` messages in total, then remove and return each member's payloads."""
     async with asyncio.timeout(60):
         while sum(len(member.inbox) for member in members) < count:
             await asyncio.wait(
@@ -62,7 +62,7 @@ async def test_clean_members_share(
     assert together(got) == sent
     assert all(got)
     assert all(messages == sorted(messages, key=int) for messages in got)
-    # Another group's member gets all, and so does who subscribes by themselves: the same client twice.
+    # This client gets every message twice: through another group, and through an ordinary subscription.
     assert sorted(await other.payloads(120), key=int) == sorted(sent * 2, key=int)
 
 
@@ -74,7 +74,7 @@ async def test_members_offline(
     group: str,
     unique: Callable[[str], str],
 ) -> None:
-    """P06 on two gateways."""
+    """With members on two gateways."""
     publisher: Peer = await connect(gw2)
     a_id, b_id = unique("a"), unique("b")
 
@@ -120,7 +120,7 @@ async def test_no_local_on_a_share_is_an_error(gw1: MqttAddress, filter: str) ->
 
 
 async def test_what_only_begins_like_a_share_is_refused(gw1: MqttAddress) -> None:
-    """[MQTT-4.8.2-1], [MQTT-4.8.2-2]; in 3.1.1 there is no word for it but the end of the connection."""
+    """[MQTT-4.8.2-1], [MQTT-4.8.2-2]; in 3.1.1 the connection is closed."""
     for filter in NO_SHARES:
         name = hex_of(filter)
         size = 6 + len(filter)
@@ -150,7 +150,7 @@ async def test_a_member_that_unsubscribes_gets_no_more(
 
 @pytest.mark.mqtt(v5="3.1.3-8 3.1.4-2")
 async def test_no_client_has_a_groups_name(gw1: MqttAddress, group: str) -> None:
-    """Under such a name, messages wait for whoever of a group comes back."""
+    """That id is reserved for the queue of a group whose members are all offline."""
     async with raw_connection(gw1) as raw:
         raw.send(write_packet(Connect(group, V5), V5))
         assert (await raw.packet())[3] == 0x85
@@ -159,7 +159,7 @@ async def test_no_client_has_a_groups_name(gw1: MqttAddress, group: str) -> None
 async def test_a_queue_is_one_group(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str]
 ) -> None:
-    """`$queue/<filter>` is `$share/$queue/<filter>`, also for a client that is away."""
+    """`$queue/<filter>` is `$share/$queue/<filter>`, also for an offline client."""
     lasting = {"client_id": unique("q"), "clean_start": False, "properties": LASTING}
     one, other, publisher = await connect(gw1, V3_1_1), await connect(gw2, **lasting), await connect(gw2)
     await one.subscribe(f"$queue/{topic}", qos=1)

@@ -1,4 +1,4 @@
-"""A share group's members one by one: what MQTT says of the flows with each of them (4.8.2)."""
+"""QoS flows with individual members of a share group (MQTT 5, section 4.8.2)."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ async def test_a_message_of_qos_2_stays_with_its_member(
     group: str,
     unique: Callable[[str], str],
 ) -> None:
-    """[MQTT-4.8.2-4], [MQTT-4.8.2-5]: with whom it began, it ends, or with nobody, though another is there."""
+    """[MQTT-4.8.2-4], [MQTT-4.8.2-5]: a started QoS 2 delivery never moves to another member."""
     publisher, name = await connect(gw2), unique("a")
     async with device(gw1, name, V5) as here:
         await here.subscribe(group)

@@ -22,9 +22,9 @@ pytestmark = pytest.mark.live
 MESSAGES = 20_000
 WINDOW = 500
 AWAY = 100
-"""Sessions; a copy for each of them of each of the"""
+"""Offline sessions."""
 AWAY_MESSAGES = 5_000
-"""would be 512 MB."""
+"""One copy per offline session would total 512 MB."""
 PAYLOAD = bytes(1 << 10)
 
 
@@ -51,7 +51,7 @@ async def publish_and_take(publisher: Peer, healthy: Peer, topic: str) -> None:
 async def test_slow_consumer(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M50: S gets what it can take; its UNSUBSCRIBE and PINGREQ are answered; the healthy one loses nothing."""
+    """The slow client's UNSUBSCRIBE and PINGREQ are answered, and the healthy client loses nothing."""
     healthy, publisher = await connect(gw2), await connect(gw1)
     await healthy.subscribe(topic, qos=1)
     async with raw_connection(gw2, 5, keep_alive=600) as slow:
@@ -76,7 +76,7 @@ async def test_slow_consumer(
 async def test_qos_0_for_sessions_that_are_away(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """Case M50: nothing is kept of QoS 0, neither of the message nor of the subscription, for those who are away."""
+    """Nothing is queued for offline clients if the message or the subscription has QoS 0."""
     publisher, watcher = await connect(gw1), await connect(gw2)
     await watcher.subscribe(topic, qos=1)
 
@@ -106,7 +106,7 @@ async def test_qos_0_for_sessions_that_are_away(
 
 
 async def junk(address: MqttAddress, seed: int) -> None:
-    """Random bytes on a new connection, half of them behind a valid CONNECT, until the gateway has had enough."""
+    """Send random bytes until the gateway closes the connection; half the time after a valid CONNECT."""
     noise = random.Random(seed)
     try:
         async with raw_connection(address, noise.choice((None, None, 4, 5))) as raw:
@@ -128,7 +128,7 @@ async def test_junk(
     gw2: MqttAddress,
     topic: str,
 ) -> None:
-    """500 connections, all to the gateway of the healthy client; how fast it is served, `make bench` tells (junk)."""
+    """500 junk connections to the healthy client's gateway. The `junk` benchmark measures its latency."""
     healthy, elsewhere = await connect(gw1), await connect(gw2)
     await healthy.subscribe(topic, qos=1)
     pids = [stack.pid(part) for part in (gw1.node, gw2.node)]

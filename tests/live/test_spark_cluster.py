@@ -1,4 +1,4 @@
-"""Router and sink on a Spark standalone cluster: what they are sent suffices, and any of its parts may be killed."""
+"""Router and sink on a Spark standalone cluster: the shipped files suffice, and any Spark process may be killed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 PATIENCE = 150.0
 KILLED = ["spark-worker1", "spark-master", "spark-worker2"]
-"""In turn, and at the end nothing that routed at the beginning is left."""
+"""Killed in turn, until none of the original processes remains."""
 FOR_THE_STORE = 20
 PERSISTED_PARTITIONS = 4
 LASTING = {"clean_start": False, "properties": Properties(session_expiry_interval=3600)}
@@ -63,7 +63,7 @@ async def test_executors_have_what_they_are_sent(clustered: Stack) -> None:
 async def test_its_parts_are_killed_under_traffic(
     clustered: Stack, connect: Connecting, topic: str, client_id: str
 ) -> None:
-    """P11, an executor that is killed in its task: it goes with its worker."""
+    """Killing a worker also kills its executor in mid-task."""
     [gateway] = clustered.mqtt
     publisher, live = await connect(gateway), await connect(gateway)
     lasting = await connect(gateway, client_id=client_id, **LASTING)
@@ -76,7 +76,7 @@ async def test_its_parts_are_killed_under_traffic(
         await asyncio.to_thread(clustered.wait_restarted, part, restarts, PATIENCE)
         is_back.set()
         count = await flow
-        # Routing goes on after each, not only when all are back.
+        # Routing must resume after each kill.
         for subscriber in (live, lasting):
             came[subscriber] += await subscriber.payloads(count - len(came[subscriber]), PATIENCE)
     await publisher.publish(f"{topic}/x", "end", 2)

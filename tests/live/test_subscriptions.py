@@ -1,4 +1,4 @@
-"""What a subscription's options promise, live and across gateways: M12, M14, M49, M53."""
+"""What a subscription's options promise, live and across gateways."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ pytestmark = pytest.mark.live
 async def test_leading_wildcards_and_dollar_topics(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M12: `#`, `+/x` and `+/#`, shared or not, do not match `$app/x`; a client with `#` and `$app/#` gets it once."""
+    """`#`, `+/x` and `+/#`, shared or not, do not match `$app/x`; a client with `#` and `$app/#` gets it once."""
     root, publisher = f"$app-{topic.split('/')[0]}", await connect(gw1)
     name, fence = f"{root}/x", sibling(f"{root}/x", f"{topic}/fence")
     wildcards = [await connect(gw2) for _ in range(3)]
     for peer, filter in zip(wildcards, ("#", "+/x", "+/#"), strict=True):
         await peer.subscribe(filter, fence, qos=1)
     group = f"$share/{topic.partition('/')[0]}"
-    for filter in (f"{group}/#", f"{group}/+/x/+"):  # the fence comes as theirs: a group has a way of its own
+    for filter in (f"{group}/#", f"{group}/+/x/+"):  # the fence must take the group's delivery path
         wildcards.append(await connect(gw2))
         await wildcards[-1].subscribe(filter, qos=1)
     dollar, both = await connect(gw2), await connect(gw2)
@@ -47,7 +47,7 @@ async def test_leading_wildcards_and_dollar_topics(
 async def test_effective_qos(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, published: int, granted: int
 ) -> None:
-    """M14: the lower of the two, never raised."""
+    """Delivery uses the lower of the published and the granted QoS."""
     subscriber, publisher = await connect(gw2), await connect(gw1)
     await subscriber.subscribe(topic, qos=granted)
     await publisher.publish(topic, "x", published)
@@ -106,7 +106,7 @@ async def test_retain_as_published(
 async def test_a_bridge_makes_no_loop(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M53: No Local and Retain As Published; two originals and two copies, then quiet."""
+    """No Local and Retain As Published; two originals and two copies, then quiet."""
     bridge, watcher, publisher = await connect(gw2), await connect(gw1), await connect(gw1)
     await bridge.subscribe(f"{topic}/#", qos=1, no_local=True, retain_as_published=True)
     await watcher.subscribe(f"{topic}/#", qos=1, retain_as_published=True)
@@ -142,7 +142,7 @@ async def test_unsubscribe(
     version: ProtocolVersion,
     codes: tuple[int, ...],
 ) -> None:
-    """M49: what is held ends, what is not held is said so, and filters are compared character by character."""
+    """UNSUBSCRIBE compares filters literally, and reports those that were not subscribed."""
     subscriber, publisher = await connect(gw2, version), await connect(gw1)
     wildcard = f"{topic}/+"
     await subscriber.subscribe(topic, wildcard, qos=1)

@@ -1,4 +1,4 @@
-"""$SYS over gateways, through the router: M12, who comes and goes, and who may not publish there."""
+"""$SYS topics across gateways: wildcard matching, client events and publish restrictions."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def came_until(peer: Peer, fence: str) -> list[Publish]:
 async def test_leading_wildcards_never_match_what_the_broker_publishes(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str]
 ) -> None:
-    """M12, [MQTT-4.7.2-1]: `#`, `+/x`, `+/#`, shared `#` get nothing; `#` beside `$SYS/#` gets each message once."""
+    """[MQTT-4.7.2-1]: `#`, `+/x`, `+/#`, shared `#` get nothing; `#` beside `$SYS/#` gets each message once."""
     name = unique("visitor")
     told = f"$SYS/brokers/{gw1.node}/clients/{name}/connected"
     fence = sibling(told, f"{topic}/fence")
@@ -50,7 +50,7 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     await one.subscribe("$SYS/brokers/+/clients/+/connected", fence, qos=1)
     await connect(gw1, client_id=name)
     publisher = await connect(gw1)
-    await came_until(one, told)  # A gateway tells of clients a little later, all together.
+    await came_until(one, told)  # A gateway publishes client events in batches, after a short delay.
     await publisher.publish(fence, "fence")
     for peer in wildcards:
         assert not any(message.topic.startswith("$") for message in await came_until(peer, fence))
@@ -61,7 +61,7 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
 async def test_who_comes_and_goes(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, unique: Callable[[str], str]
 ) -> None:
-    """Also over gateways: that a client was taken over is told where it was."""
+    """A takeover across gateways is reported by the gateway that lost the client."""
     watcher, name = await connect(gw2), unique("visitor")
     await watcher.subscribe(f"$SYS/brokers/+/clients/{name}/+", qos=1)
     await connect(gw1, V3_1_1, name, user_name="ann", keep_alive=33)
@@ -121,7 +121,7 @@ async def test_clients_may_not_publish_there(
 async def test_each_gateway_writes_its_counters(
     connect: Connecting, stack: Stack, gw1: MqttAddress, topic: str
 ) -> None:
-    """What stands in `tbmq.sys.historical.data` has in it what has just been counted."""
+    """`tbmq.sys.historical.data` reflects the latest counters."""
     publisher = await connect(gw1)
     await publisher.publish(topic, "x", qos=1)
     consumer = Consumer(

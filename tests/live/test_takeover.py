@@ -1,4 +1,4 @@
-"""One client id, one connection, wherever it is made: M27 and M29."""
+"""One client id, one connection, wherever it is made."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ pytestmark = pytest.mark.live
 
 ROUNDS = 20
 FAREWELL = {V3_1_1: "", V5: "e0..8e.*"}
-"""What who is taken over is told: DISCONNECT with Session taken over, where there is such a word."""
+"""The packet sent to the old connection: DISCONNECT with Session taken over, in MQTT 5 only."""
 
 
 def check_farewell(came: bytes, version: int) -> None:
-    """All that came, up to the end of the connection, is the farewell."""
+    """Check that the old connection received exactly `FAREWELL`."""
     assert re.fullmatch(FAREWELL[version], came.hex()), came.hex()
 
 
@@ -38,7 +38,7 @@ async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
     version: int,
     expiry: int | None,
 ) -> None:
-    """Case M27: the second connection finds no session, and gets no message of the first one's subscription."""
+    """The second connection finds no session, and gets no message of the first one's subscription."""
     publisher = await connect(gw1)
     fence = sibling(topic, f"{topic}/fence")
     lived = Properties(session_expiry_interval=expiry)
@@ -64,7 +64,7 @@ async def test_a_session_that_dies_with_its_connection_is_not_handed_over(
 async def test_one_client_id_on_two_gateways(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
-    """Case M29: the session goes on at the second gateway alone; the first connection is ended, and heard no more."""
+    """The session moves to the second gateway, and the first connection is closed and ignored."""
     watcher, publisher = await connect(gw1), await connect(gw1)
     published = f"{topic}/stale"
     fence = sibling(published, f"{topic}/fence")
@@ -88,7 +88,7 @@ async def test_one_client_id_on_two_gateways(
 async def test_alternations(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
-    """Case M29: twenty times there and back leave one connection, the last, which has the session."""
+    """Twenty times there and back leave one connection, the last, which has the session."""
     publisher = await connect(gw1)
     async with AsyncExitStack() as connections:
         last = await connections.enter_async_context(device(gw1, client_id, version))

@@ -1,6 +1,6 @@
-"""Topic aliases to clients, live: a connection's first message on a topic names it, later ones do not.
+"""Outbound topic aliases: only a connection's first message on a topic carries its name.
 
-That nobody gets one who allowed none is what all other tests here show: their clients would not know what it means.
+The other live tests cover clients that allow no aliases, since they could not resolve one.
 """
 
 from __future__ import annotations

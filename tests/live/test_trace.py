@@ -27,7 +27,7 @@ Steps = Callable[[], Awaitable[dict[str, Any]]]
 
 @asynccontextmanager
 async def tracing(stack: Stack, *wanted: str) -> AsyncIterator[Steps]:
-    """Run the command; what the block gets waits for the next step."""
+    """Run the command; yields a function that waits for the next step."""
     command = [
         sys.executable,
         "-m",
@@ -74,7 +74,7 @@ async def test_a_messages_way(
         ways: dict[str, dict[str, dict[str, Any]]] = {}
         received: dict[str, dict[str, Any]] = {}
         whole = None
-        while whole is None:  # the gateways hear of the trace in their own time
+        while whole is None:  # the gateways pick up the trace asynchronously
             await publisher.publish(topic, "not to be seen")
             await subscriber.take()
             with contextlib.suppress(TimeoutError):

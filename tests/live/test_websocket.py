@@ -1,4 +1,4 @@
-"""MQTT over WebSocket: foreign clients as they are, and what holds for TCP clients (M46 and section 6)."""
+"""MQTT over WebSocket (section 6), with unmodified third-party clients."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ async def websocket(address: MqttAddress, *offers: str) -> AsyncIterator[ClientC
 
 
 async def close_code(client: ClientConnection) -> int:
-    """Take what comes until the gateway closes it, and tell how it did."""
+    """Read until the gateway closes the WebSocket, and return the close code."""
     try:
         while True:
             await within(client.recv())
@@ -83,7 +83,7 @@ def test_paho(
     ],
 )
 async def test_negotiation(gw1: MqttAddress, offers: list[str], chosen: str | None) -> None:
-    """M46: `mqtt` wherever it is offered, and never a name that was not."""
+    """`mqtt` wherever it is offered, and never a name that was not."""
     if chosen is None:
         with pytest.raises(InvalidStatus) as refused:
             async with websocket(gw1, *offers):
@@ -124,7 +124,7 @@ async def test_frames(gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: C
 async def test_a_slow_client_costs_bounded_memory(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting, stack_rss: Callable[[str], int]
 ) -> None:
-    """Who does not read misses QoS 0 messages; others miss nothing, and pings and junk beside it cost nothing."""
+    """A client that does not read loses QoS 0 messages; others lose nothing, despite pings and junk."""
     healthy, publisher = await connect(gw2), await connect(gw1)
     await healthy.subscribe(topic)
     async with websocket(gw2, "mqtt") as slow:
@@ -154,7 +154,7 @@ async def test_a_slow_client_costs_bounded_memory(
 
 @pytest.mark.roles("combined+edge")
 async def test_junk_and_silence_are_ended(gw1: MqttAddress) -> None:
-    """Half a request, and a handshake without a CONNECT, end with the connect timeout; what is no HTTP, at once."""
+    """A partial request or a missing CONNECT hits the connect timeout; non-HTTP input is closed at once."""
 
     async def until_end(sent: bytes) -> bytes:
         reader, writer = await asyncio.open_connection(gw1.host, gw1.websocket_port)

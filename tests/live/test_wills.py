@@ -1,4 +1,4 @@
-"""M20, M22, M23, M24, M39, M48: when a will is published, and what it carries."""
+"""When a will is published, and what it carries."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def client_with_will(
     ("version", "farewell", "is_published"),
     [
         (5, "E0020400", True),  # Disconnect with Will Message
-        (5, "E002FF00", True),  # a reason code that there is not: malformed
+        (5, "E002FF00", True),  # an undefined reason code: malformed
         (5, "E000", False),  # [MQTT-3.14.4-3]
         (5, "E00100", False),  # the same, spelled out
         (5, FIN, True),
@@ -63,7 +63,7 @@ async def test_how_a_client_leaves(
         else:
             raw.send(farewell)
         await raw.until_end()
-    publisher = await connect(gw1, client_id=topic)  # is let in behind the will
+    publisher = await connect(gw1, client_id=topic)  # accepted after the will is published
     await publisher.publish(fence, "fence")
     assert await watcher.payloads(1 + is_published) == ["gone"] * is_published + ["fence"]
 
@@ -71,7 +71,7 @@ async def test_how_a_client_leaves(
 async def test_the_will_of_a_client_that_is_replaced(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M22, on one gateway and over two: each old connection's will, once, before what the new connection publishes."""
+    """On one gateway and over two: each old connection's will, once, before what the new connection publishes."""
     watcher = await connect(gw2)
     await watcher.subscribe(topic, qos=1)
     for number, gateway in enumerate((gw1, gw1, gw2, gw2) * 5):
@@ -88,7 +88,7 @@ async def test_the_will_of_a_client_that_is_replaced(
 async def test_when_a_delayed_will_goes_out(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M23, all cases at once, each client coming back on another gateway."""
+    """All cases at once, each client coming back on another gateway."""
     loop = asyncio.get_running_loop()
     names = "abcdef"
 
@@ -119,7 +119,7 @@ async def test_when_a_delayed_will_goes_out(
     assert sorted(message.topic[-1] for message in at_once) == ["c", "d", "f"]
     assert [message.topic[-1] for message in await watcher.take(2)] == ["e", "b"]
     assert loop.time() - began_at > 3.5
-    for name in names:  # each behind all of its will's topic
+    for name in names:  # a fence for each will's topic
         await watcher.publish(f"{topic}/{name}", "end")
     assert await watcher.payloads(len(names)) == ["end"] * len(names)
 
@@ -127,7 +127,7 @@ async def test_when_a_delayed_will_goes_out(
 async def test_a_delayed_will_carries_its_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M20 and M39: one that waits at its gateway, and one whose session is ended by another one's owner."""
+    """One will is delayed at its gateway; the other's session is ended by an owner on another gateway."""
     said = Properties(
         payload_format_indicator=1,
         message_expiry_interval=600,
@@ -181,7 +181,7 @@ async def closed_at(raw: Raw) -> float:
 async def test_keep_alive_counts_packets_from_the_client(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """M48 (a) to (c) at once, with a keep alive of one second; a closed one's will is published."""
+    """With a keep alive of one second; a timed-out connection's will is published."""
     watcher = await connect(gw2)
     names = {name: f"{topic}/{name}" for name in ("sends", "receives", "half")}
     await watcher.subscribe(*names.values(), qos=1)
@@ -208,7 +208,7 @@ async def test_keep_alive_counts_packets_from_the_client(
 
 
 async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
-    """Five seconds of a QoS 0 publish each half second; the same goes to who only receives."""
+    """For five seconds, publish at QoS 0 twice a second, and feed the receive-only client likewise."""
     for _ in range(10):
         raw.send("30060003 6B2F62 00")
         feeder.client.publish("k/a", b"", 0)
@@ -217,7 +217,7 @@ async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
 
 @pytest.mark.roles("combined+edge")
 async def test_no_keep_alive_is_no_deadline(gw1: MqttAddress, topic: str) -> None:
-    """M48 (d), as far as patience goes: MQTT 3.1.1 with 0 outlives one with 1."""
+    """In MQTT 3.1.1, a connection with keep alive 0 outlasts one with keep alive 1."""
     async with (
         client_with_will(gw1, 4, f"{topic}/1", 1) as short,
         client_with_will(gw1, 4, f"{topic}/0", 0) as endless,

@@ -114,7 +114,7 @@ class Broker:
             self.failed.append(str(error))
 
     def records(self, name: str, *partitions: int, seconds: float = 60) -> Iterator[Taken]:
-        """Records of partitions from their beginning, as they come, until so many seconds are over; 0 by default."""
+        """Follow partitions (by default partition 0) from their start, for up to `seconds`."""
         with self._consumer(name, partitions or (0,)) as consumer:
             until = time.monotonic() + seconds
             while time.monotonic() < until:
@@ -123,7 +123,7 @@ class Broker:
                     yield _taken(message)
 
     def records_so_far(self, name: str, partition: int = 0) -> Iterator[Taken]:
-        """Records of a partition from its beginning to its end; for when nobody writes any more."""
+        """Read a partition from start to end, once writing has finished."""
         with self._consumer(name, (partition,)) as consumer:
             while True:
                 message = consumer.poll(60.0)

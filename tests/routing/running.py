@@ -22,7 +22,7 @@ PATIENCE = 120.0
 
 @dataclass
 class Router:
-    """What a test can ask."""
+    """A handle on the running router."""
 
     supervisor: Supervisor
     thread: threading.Thread
@@ -30,7 +30,7 @@ class Router:
     errors: list[BaseException]
 
     def wait(self) -> None:
-        """Wait until the router has ended by itself; raise what it died of."""
+        """Wait for the router to exit, and re-raise its error."""
         self.thread.join(PATIENCE)
         assert not self.thread.is_alive()
         if self.errors:

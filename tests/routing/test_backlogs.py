@@ -1,4 +1,4 @@
-"""What strains the router: a backlog that has piled up, one message for many, offsets with gaps (P15, P16)."""
+"""The router with a large backlog, high fan-out, and gaps in the offsets."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def ends_of_batches(checkpoint: Path) -> list[int]:
 def test_a_backlog_drains_in_bounded_batches(
     spark: SparkSession, broker: Broker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """P15: whatever has piled up; and what is published meanwhile comes after it."""
+    """Any backlog is routed, followed by the messages published meanwhile."""
     bound, backlog, live = 500, 3_000, 100
     monkeypatch.setattr(records, "OFFSETS_PER_BATCH", bound)
     broker.create_nodes("n1")
@@ -56,14 +56,14 @@ def test_a_backlog_drains_in_bounded_batches(
                 break
         ends = [0, *ends_of_batches(router.supervisor.plan.checkpoint)]
     assert sorted(came) == list(range(backlog + live))
-    for offsets in places.values():  # As they stand there, whatever this test's producer had to send again.
+    for offsets in places.values():  # Log order, regardless of the test producer's retries.
         assert offsets == list(range(len(offsets)))
     assert ends[-1] == backlog + live
     assert max(end - start for start, end in pairwise(ends)) <= bound
 
 
 def test_one_message_for_many(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
-    """P15: a filter that 50,000 persistent clients hold; each gets it once, and the next message as well."""
+    """A filter that 50,000 persistent clients hold; each gets it once, and the next message as well."""
     clients = 50_000
     broker.create_nodes("n1")
     for number in range(clients):
@@ -84,9 +84,9 @@ def test_one_message_for_many(spark: SparkSession, broker: Broker, tmp_path: Pat
 
 
 def test_gaps_of_transactions(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
-    """P16: what was rolled back is not routed, and a log that ends with a control record holds up nobody.
+    """Aborted records are not routed, and a trailing control record blocks nothing.
 
-    A generation is followed by the next one there, though none of its offsets can be read any more.
+    A rollover succeeds even if the generation's offset range has no readable record.
     """
     broker.create_nodes("n1")
     broker.subscribe("c1", "g/#", "n1")

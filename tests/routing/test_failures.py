@@ -1,4 +1,4 @@
-"""What a query died of, from what Spark and Kafka say."""
+"""Classifying query failures from Spark's and Kafka's error text."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from tests.routing.running import running_router
 
 
 def application_numbers(broker: Broker, client: str, count: int) -> list[int]:
-    """What a reader of an application's topic takes; likewise."""
+    """The numbers in an application's topic, after deduplication."""
     found: list[int] = []
     highest: dict[int, int] = {}
     for record in broker.records(broker.topics.application(client), seconds=60):
@@ -35,7 +35,7 @@ def application_numbers(broker: Broker, client: str, count: int) -> list[int]:
 
 
 def persisted_numbers(broker: Broker, client: str, count: int) -> list[int]:
-    """What a reader of the persisted log takes for a client: a source's records that are above all it has taken."""
+    """A client's numbers in the persisted log, deduplicated by source offset."""
     found: list[int] = []
     highest: dict[int, int] = {}
     for record in broker.records(broker.topics.persisted, partition_of(client.encode(), 4), seconds=60):
@@ -51,7 +51,7 @@ def persisted_numbers(broker: Broker, client: str, count: int) -> list[int]:
 
 
 def shared_numbers(broker: Broker, count: int) -> list[int]:
-    """What a group takes from the entity: each source partition stands in one of its partitions."""
+    """The numbers in a shared-subscription topic, where each source partition maps to one partition."""
     found: list[int] = []
     highest: dict[int, int] = {}
     places = {partition_of(b"%d" % source, 4) for source in range(2)}
@@ -143,10 +143,10 @@ def test_rollovers_lose_nothing_and_keep_the_order(
         assert sorted(persisted_numbers(broker, "d1", sent)) == list(range(sent))
         assert sorted(application_numbers(broker, "a1", sent)) == list(range(sent))
         assert sorted(shared_numbers(broker, sent)) == list(range(sent))
-        # Fifteen and what they share: a few at a time through one partition, then through the other.
+        # Fifteen application topics and a shared one: a few at a time through one partition, then through the other.
         assert first_introductions(broker) == [10, 6, 16]
-    assert repeated < sent  # The overlap is a part of it all.
-    # A restart goes on with the generation in charge.
+    assert repeated < sent  # The overlap duplicates only some messages.
+    # A restart resumes from the current generation.
     broker.publish("r/0", b"again 0")
     broker.flush()
     with running_router(spark, broker, tmp_path, "available-now") as router:

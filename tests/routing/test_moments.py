@@ -1,4 +1,4 @@
-"""Moments: what can be said, and to which offsets it leads on a real log."""
+"""Parsing log positions, and resolving them on a real log."""
 
 from __future__ import annotations
 

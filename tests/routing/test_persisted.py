@@ -106,7 +106,7 @@ def test_batch_and_stream_agree_with_the_contracts(
             streamed[taken] += 1
             partitions.setdefault(taken[1], set()).add(partition)
     assert streamed == in_batch
-    # Who must know a client's partition without writing to it computes what Spark's producer does.
+    # The computed partition must match the one that Spark's producer chooses.
     del partitions[""]
     assert len(partitions) > 30
     assert partitions == {client: {partition_of(client.encode(), PARTITIONS)} for client in partitions}

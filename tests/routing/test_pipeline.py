@@ -97,7 +97,7 @@ def test_a_probe_is_answered_once_for_each_table_partition(spark: SparkSession) 
     )
     shapes = [ALL, Shape(1, (0,), False), Shape(1, (0,), True), *(Shape(30, (i,), True) for i in range(30))]
     answers = routed(probes, table, *shapes, generation=9)
-    assert all(is_answer(row.headers) for row in answers)  # It is no message: wildcards do not get it.
+    assert all(is_answer(row.headers) for row in answers)  # Wildcards do not match a probe.
     assert {row.topic for row in answers} == {TOPICS.downlink("n1")}
     assert sorted((decode_answer(row.headers) for row in answers), key=lambda one: one.table_partition) == [
         ProbeAnswer(42, 1, 5, 0, 10, 9),

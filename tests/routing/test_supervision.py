@@ -95,7 +95,7 @@ def test_a_missing_kafka_topic_is_put_in_quarantine(
         taken = broker.records(broker.topics.downlink("n1"), seconds=150)
         while next(taken).value != b"2":
             pass
-        # The query comes back, and goes on to route, when it has found out what is missing.
+        # The query restarts once the missing topic is quarantined.
         while not router.supervisor.plan.quarantine:
             assert not router.errors
             router.thread.join(0.1)
@@ -176,7 +176,7 @@ def test_a_record_that_is_too_large_is_dropped(spark: SparkSession, broker: Brok
 def test_an_application_whose_topic_is_removed_and_comes_back(
     spark: SparkSession, broker: Broker, tmp_path: Path
 ) -> None:
-    """Others are routed to all the time (I11), and from when its topic is there again, it misses nothing."""
+    """Other targets are unaffected (I11), and the application misses nothing once its topic is recreated."""
     app = broker.topics.of_application("app1")
     broker.create_nodes("n1")
     broker.create(app)
@@ -187,7 +187,7 @@ def test_an_application_whose_topic_is_removed_and_comes_back(
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         assert next(broker.records(app.name, seconds=150)).value == b"1"
         broker.delete(app.name)
-        # Told by a record that cannot be written, or by the table of the next generation, whichever comes first.
+        # Detected by a failed write or by the next generation's table, whichever comes first.
         while app.name not in router.supervisor.plan.missing:
             assert not router.errors
             broker.publish("a", b"2")

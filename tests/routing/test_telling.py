@@ -1,4 +1,4 @@
-"""What is told of a router's life."""
+"""The router's status reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Destructive tests: a stack of their own, which every test leaves whole."""
+"""Destructive tests share a separate stack, which each test must leave healthy."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ PARTITIONS = 6
 
 @pytest.fixture(scope="package")
 def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """A whole broker whose parts may be killed and stopped.
+    """A stack whose components may be killed and paused.
 
-    `tbmq.msg.all` has six partitions (P02). Batches are short, so that tests meet their ends, and a table that is new.
+    `tbmq.msg.all` has six partitions. Batches are short, so that tests run into rollovers and table reloads.
     """
     settings = {
         "SLUICEMQ_APPLICATION_CLIENTS": "app.*",

@@ -35,7 +35,7 @@ async def test_its_gateway_is_killed_after_pubrec(
         await publish_all(publisher, topic, ["a", "b"], 2)
         a, b = await here.next(), await here.next()
         here.raw.send(PubRec(a.packet_id))
-        assert await here.next() == PubRel(a.packet_id)  # so that it was received outlives the gateway
+        assert await here.next() == PubRel(a.packet_id)  # the PUBREC is now durable
         restarts = stack.kill("gw2")
     async with device(gw1, client_id) as here:
         assert await here.next() == PubRel(a.packet_id)
@@ -70,15 +70,15 @@ async def test_one_is_gone_for_good_and_the_others_hear_all(
         pass
     name, admin = KafkaTopics().application(client_id), AdminClient({"bootstrap.servers": stack.kafka})
     await eventually(lambda: name not in admin.list_topics(timeout=10).topics, f"{name} is removed")
-    # The router's table may name the topic still: it finds out that it is missing, and goes on.
+    # The router's table may still name the topic; the router must detect that it is missing and continue.
     await publish_all(publisher, topic, numbered("without", 20))
     wanted = numbered("with", 5) + numbered("without", 20)
     assert await other.payloads(len(wanted), 180.0) == wanted
     assert stack.restarts("router") == restarts
-    async with device(gw2, client_id) as here:  # It comes back, and misses nothing from then on.
+    async with device(gw2, client_id) as here:  # it misses nothing after reconnecting
         await here.subscribe(topic, 1)
         await publish_all(publisher, topic, numbered("again", 20))
-        # The router's next generation brings it, which a busy machine takes some time to start.
+        # This needs the router's next generation, which starts slowly on a busy machine.
         [first] = read_all([await here.raw.packet(180.0)], here.raw.version)
         assert isinstance(first, Publish)
         here.raw.send(PubAck(first.packet_id))

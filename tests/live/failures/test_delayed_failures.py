@@ -22,7 +22,7 @@ EACH = 25
 async def test_a_gateway_is_killed_while_they_fall_due(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, victim: str
 ) -> None:
-    """They fall due over some seconds, in all partitions, so the killed one is in the middle of some or other."""
+    """Messages fall due in all partitions over several seconds, so the kill interrupts some of them."""
     stays = gw1 if victim == "gw2" else gw2
     subscriber, first, second = await connect(stays), await connect(gw1), await connect(gw2)
     root = topic.split("/")[0]
@@ -42,7 +42,7 @@ async def test_a_gateway_is_killed_while_they_fall_due(
     fences = [
         sibling(f"{root}/{number}", f"{root}/fence{number}/", PARTITIONS) for number in range(PARTITIONS)
     ]
-    for fence in fences:  # behind all of them, wherever they stand
+    for fence in fences:  # these follow the messages in every partition
         await witness.publish(fence, "fence", 1)
     assert await subscriber.payloads(PARTITIONS) == ["fence"] * PARTITIONS
     assert sorted(came) == sorted(sent)

@@ -1,4 +1,4 @@
-"""P08 (a): gateways are up, clients subscribe and publish, and only then the router starts for the first time."""
+"""Gateways are up, clients subscribe and publish, and only then the router starts for the first time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A gateway is killed: it comes back on its port, its clients' subscriptions are gone, and nobody else noticed."""
+"""A killed gateway restarts on its port and loses its clients' subscriptions, without affecting other clients."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def last_value(kafka: str, filter: str, key: bytes) -> bytes | None:
     topic = KafkaTopics().subscriptions
     consumer.assign([TopicPartition(topic, subscription_partition(filter, 2), 0)])
     found: bytes | None = b"there is no record"
-    while (message := consumer.poll(30.0)) is not None:  # a tombstone is a message that counts as false
+    while (message := consumer.poll(30.0)) is not None:  # a tombstone is falsy
         if message.error() is not None:
             break
         if message.key() == key:
@@ -94,7 +94,7 @@ async def test_a_subscriber_that_comes_back_in_traffic(
     await asyncio.to_thread(stack.wait_restarted, "gw2", restarts)
     second = await connect(gw2, client_id=first.client_id)
     await second.subscribe(topic, qos=1)
-    since = published + 1  # the one that is under way may have been sent before the SUBACK came
+    since = published + 1  # the message in flight may predate the SUBACK
     came: list[int] = []
     while not came or came[-1] < since + 200:
         came += map(int, await second.payloads())
@@ -108,7 +108,7 @@ async def test_a_subscriber_that_comes_back_in_traffic(
 async def test_an_exclusive_filter_is_free_when_its_holder_s_gateway_is_gone(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """A session that outlives its connection keeps it, wherever its client comes back."""
+    """A persistent session keeps its subscription, whichever gateway the client reconnects to."""
     lasting = Properties(session_expiry_interval=600)
     clean, kept = await connect(gw2), await connect(gw2, properties=lasting)
     other, free, held = await connect(gw1), f"$exclusive/{topic}/free", f"$exclusive/{topic}/held"

@@ -1,4 +1,4 @@
-"""Both gateways are killed at once, and what sessions hold is there afterwards: M26, M32 (e), M39 and M49."""
+"""Session state survives when both gateways are killed at once."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ FOR_EVER = 0xFFFF_FFFF
 STORIES = 4
 
 Restart = Callable[[], Awaitable[object]]
-"""Called by a story when it has come so far; returns when both gateways are back."""
+"""Called by a scenario when it is ready for the restart; returns when both gateways are back."""
 
 
 class Place:
-    """Where the stories happen: clients on the second gateway, publishers on the first."""
+    """The scenarios' setup: subscribers on the second gateway, publishers on the first."""
 
     def __init__(self, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
         self.connect, self.gw1, self.gw2, self.topic = connect, gw1, gw2, topic
 
     def named(self, name: str) -> str:
-        """A topic and client id of a story's own."""
+        """A topic and client id unique to a scenario."""
         return f"{self.topic}/{name}"
 
     async def publish(self, topic: str, *payloads: str, qos: int = 1, **fields: object) -> None:
-        """Publish as a client that is gone afterwards, for it would not live to tell of the restart."""
+        """Publish from a temporary client, since no connection survives the restart."""
         publisher = await self.connect(self.gw1)
         for payload in payloads:
             await publisher.publish(topic, payload, qos, **fields)
@@ -44,7 +44,7 @@ class Place:
 
 
 async def a_session_without_an_end(place: Place, restarted: Restart) -> None:
-    """Case M26: an expiry of 0xFFFFFFFF outlives the gateways, with its subscription and its messages."""
+    """An expiry of 0xFFFFFFFF outlives the gateways, with its subscription and its messages."""
     name = place.named("for-ever")
     async with device(place.gw2, name, V5, session_expiry_interval=FOR_EVER) as here:
         await here.subscribe(name, 1)
@@ -58,7 +58,7 @@ async def a_session_without_an_end(place: Place, restarted: Restart) -> None:
 
 
 async def flows_under_way(place: Place, restarted: Restart) -> None:
-    """Case M32 (e): each goes on from where it was, under its packet identifier."""
+    """Each QoS flow resumes with its original packet identifier."""
     name = place.named("flows")
     async with device(place.gw2, name) as here:
         await here.subscribe(name)
@@ -78,7 +78,7 @@ async def flows_under_way(place: Place, restarted: Restart) -> None:
 
 
 async def properties(place: Place, restarted: Restart) -> None:
-    """Case M39: all of them are as they were said."""
+    """All message properties are preserved."""
     name = place.named("properties")
     async with device(place.gw2, name, V5) as here:
         await here.subscribe(name)
@@ -91,7 +91,7 @@ async def properties(place: Place, restarted: Restart) -> None:
 
 
 async def an_unsubscribe(place: Place, restarted: Restart) -> None:
-    """Case M49: what was unsubscribed stays so; the control is the filter beside it."""
+    """What was unsubscribed stays so; the control is the filter beside it."""
     name = place.named("unsubscribed")
     given_up = f"{name}/given-up"
     kept = sibling(given_up, f"{name}/kept", PARTITIONS)
@@ -114,7 +114,7 @@ async def an_unsubscribe(place: Place, restarted: Restart) -> None:
 async def test_what_sessions_hold(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """One restart for all the stories."""
+    """All scenarios share one restart."""
     place = Place(connect, gw1, gw2, topic)
     reached, back = asyncio.Barrier(STORIES + 1), asyncio.Barrier(STORIES + 1)
 

@@ -1,4 +1,4 @@
-"""Kafka is killed, or stops for a while (P18): nothing is acknowledged that is not stored, nothing stored is lost."""
+"""Kafka is killed, or stops for a while: nothing is acknowledged that is not stored, nothing stored is lost."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MEBIBYTE = 1 << 20
 
 @pytest.fixture
 async def stopped(stack: Stack) -> AsyncIterator[Stack]:
-    """The stack, whose Kafka goes on at the end whatever happens."""
+    """The stack; Kafka is always resumed afterwards."""
     yield stack
     stack.resume("kafka")
 
@@ -43,13 +43,13 @@ async def test_kill_in_the_middle_of_traffic(
         if number == 500:
             restarts = stack.kill("kafka")
         acknowledged += [publisher.client.publish(f"{topic}/{qos}", b"%d" % number, qos) for qos in (1, 2)]
-        await asyncio.sleep(0.001)  # the pace: the kill is to meet traffic
+        await asyncio.sleep(0.001)  # paced so that the kill happens during traffic
     assert set(await asyncio.wait_for(asyncio.gather(*acknowledged), SECONDS_TO_COME_BACK)) == {0}
     came = await subscriber.take(2_000, SECONDS_TO_COME_BACK)
     assert numbers(came, f"{topic}/1") == list(range(1_000))
     assert numbers(came, f"{topic}/2") == list(range(1_000))
     await asyncio.to_thread(stack.wait_restarted, "kafka", restarts)
-    for qos in (1, 2):  # what would come a second time stands before these
+    for qos in (1, 2):  # any duplicates would precede these
         await publisher.publish(f"{topic}/{qos}", "-1", qos)
     assert [message.payload for message in await subscriber.take(2)] == [b"-1", b"-1"]
     assert subscriber.inbox == []
@@ -86,7 +86,7 @@ async def test_stop_and_go_on(
 
 
 async def ping_for_a_while(*peers: Peer, seconds: float = 8.0) -> None:
-    """Each ping is answered; so many seconds are more than the gateway's and Kafka's own short timeouts."""
+    """Check that pings are answered for longer than the gateway's and Kafka's short timeouts."""
     loop = asyncio.get_running_loop()
     end = loop.time() + seconds
     while loop.time() < end:

@@ -29,7 +29,7 @@ SAID = Properties(
 async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """All on one topic, so what comes behind the last shows that none came twice, nor the one that is void."""
+    """The wills share a topic, so a final message proves that there was no duplicate and no cancelled will."""
 
     async def dying(
         payload: str, expiry: int | None = None, delay: int | None = None, retain: bool = False
@@ -52,7 +52,7 @@ async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
     resumed = await dying("resumed", expiry=300, delay=2)
     leaving = await dying("left in peace")
     await leaving.client.disconnect()
-    await connect(gw1, client_id=leaving.client_id)  # who is let in when its owner knows that it has left
+    await connect(gw1, client_id=leaving.client_id)  # accepted once the owner has seen the disconnect
     restarts = stack.kill("gw2")
     back = await connect(
         gw1,
@@ -81,14 +81,14 @@ async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
 async def test_wills_under_way_when_their_gateway_is_killed(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """Clients are lost in a row, and their gateway among them: some of the wills it has published, some not quite."""
+    """The gateway dies amid a series of lost connections, having published only some of their wills."""
     watcher = await connect(gw1)
     await watcher.subscribe(topic, qos=1)
     peers = [await connect(gw2, will=Will(topic, b"%d" % number, 1)) for number in range(60)]
     for number, peer in enumerate(peers):
         peer.client.drop()
         if number % 5 == 0:
-            await asyncio.sleep(0)  # they reach their gateway in several portions
+            await asyncio.sleep(0)  # spreads them over several batches
     await watcher.came()
     restarts = stack.kill("gw2")
     came = await watcher.payloads(60)

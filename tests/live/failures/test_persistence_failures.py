@@ -1,4 +1,4 @@
-"""Persistent sessions while parts die: nothing acknowledged is lost, QoS 2 comes exactly once, in order (I5, I6)."""
+"""Persistent sessions under crashes: no acknowledged message is lost, and QoS 2 is exactly once, in order (I5, I6)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MESSAGES = 160
 
 
 class Subscriber:
-    """paho with a session of its own: what it has not finished outlives its connections, as MQTT wants it."""
+    """A paho client that keeps its in-flight state across connections, as MQTT requires."""
 
     def __init__(self, client_id: str, addresses: list[MqttAddress]) -> None:
         self.payloads: list[str] = []
@@ -52,7 +52,7 @@ class Subscriber:
         self._client.loop_stop()
 
     def wait(self, last: str, count: int = 0) -> None:
-        """Wait until so many messages have come, and this one among them: at QoS 1 some may come again."""
+        """Wait for `count` messages including `last`; QoS 1 may deliver duplicates."""
         with self._changed:
             came = self._changed.wait_for(
                 lambda: len(self.payloads) >= count and last in self.payloads, PATIENCE
@@ -67,7 +67,7 @@ class Subscriber:
     def _connect_elsewhere(self, *_: Any) -> None:
         self._attempts += 1
         address = self._addresses[self._attempts % len(self._addresses)]
-        self._client.connect_async(address.host, address.port)  # its loop connects again, there
+        self._client.connect_async(address.host, address.port)  # paho's loop reconnects to this address
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""P15: the router is away, a pile grows, and it starts with its usual heap, which could not hold the pile."""
+"""The router starts with its default heap on a backlog that does not fit in it."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ async def test_it_drains(
         numbers = [int(message.payload.split()[0]) for message in came if message.topic == f"{topic}/{name}"]
         assert numbers == list(wanted)
     await asyncio.to_thread(stack.wait_restarted, "router", restarts, PATIENCE)
-    # What comes now is not behind anything, and it has died of nothing.
+    # The router has caught up and has not crashed.
     await publisher.publish(f"{topic}/live", "end")
     assert await subscriber.payloads(1, PATIENCE) == ["end"]
     assert stack.restarts("router") == restarts + 1
 
 
 def pile_up(kafka: str, topic: str) -> None:
-    """Write the pile into `tbmq.msg.all`, as gateways would; most of it is for nobody."""
+    """Write the backlog to `tbmq.msg.all` as gateways would; most of it has no subscriber."""
     producer = Producer(
         {
             "bootstrap.servers": kafka,
@@ -70,6 +70,6 @@ def pile_up(kafka: str, topic: str) -> None:
 
 
 async def publish_live(publisher: Peer, topic: str) -> None:
-    """Meanwhile somebody goes on, one message after the other."""
+    """Keep publishing, one message at a time."""
     for number in range(LIVE):
         await publisher.publish(topic, str(number))

@@ -1,4 +1,4 @@
-"""I10: records that are not of the documented form, written by a foreign Kafka client, are counted and stop nobody."""
+"""I10: malformed records from a third-party Kafka client are counted and stop no component."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def write(kafka: str, topic: str, records: Sequence[Record], partitions: int) ->
 
 
 def interleaved(poison: Sequence[Record], good: Callable[[int], Record]) -> list[Record]:
-    """Each record of poison, and a good one right behind it."""
+    """Each poison record, followed by a valid one."""
     return [record for number, bad in enumerate(poison) for record in (bad, good(number))]
 
 
@@ -117,7 +117,7 @@ def subscriptions() -> list[Record]:
 
 
 def routed(topic: str) -> list[Record]:
-    """Poison for a node's downlink: as routed as can be, but for one header."""
+    """Poison records for a downlink, each valid except for one header."""
     end = [("topic", topic.encode()), ("id", b"79:0"), ("filter", topic.encode())]
     ids = [b"", b":", b"1", b"a:b", b"-1:-1", b"1:2:3", None]
     return [
@@ -136,7 +136,7 @@ def routed(topic: str) -> list[Record]:
 
 
 def retained(topic: str) -> list[Record]:
-    """Poison for `tbmq.msg.retained`: as good as can be, but for one thing."""
+    """Poison records for `tbmq.msg.retained`, each with one defect."""
     name, end = topic.encode(), [("subscriptions-read", b"1,2"), ("id", b"0:0")]
     ids = [b"", b":", b"1", b"a:b", b"1:2:3", None]
     return [
@@ -150,12 +150,12 @@ def retained(topic: str) -> list[Record]:
 
 
 async def until_in_the_table(kafka: str, topic: bytes, subscriber: Peer) -> None:
-    """Wait until the router's own table has the subscription: only then it gets what no gateway wrote."""
+    """Wait until the router's table has the subscription, since third-party records have no in-band routes."""
     sent = 0
     while not subscriber.inbox:
         write(kafka, TOPICS.publishes, [(topic, b"?", [])], 1)
         sent += 1
-        await asyncio.sleep(0.5)  # nothing tells when the table is read anew
+        await asyncio.sleep(0.5)  # there is no event for a table reload
         assert sent < 2 * SECONDS_TO_COME_BACK
     write(kafka, TOPICS.publishes, [(topic, b"now", [])], 1)
     await subscriber.payloads_until("now", SECONDS_TO_COME_BACK)
@@ -204,5 +204,5 @@ async def test_poison(
     await expect_service(connect, gw1, gw2, topic)
     log = stack.data / "logs" / "gw2.log"
     await eventually(lambda: log.read_text().count("is skipped") >= 20, "the gateway tells what it skipped")
-    # What is written here stays: the tests that kill the router come later, and it must get over it again.
+    # The records stay in the log, so later tests that kill the router make it skip them again.
     assert [stack.pid(part) for part in parts] == pids

@@ -1,4 +1,4 @@
-"""`/health/ready` tells the truth when parts stand still, and when they go on."""
+"""`/health/ready` is accurate while components are paused and after they resume."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 @pytest.fixture
 def going_on(stack: Stack) -> Iterator[Stack]:
-    """The stack, whose parts go on at the end whatever happens."""
+    """The stack; its components are always resumed afterwards."""
     yield stack
     for part in ("kafka", "router", "valkey"):
         stack.resume(part)
@@ -25,7 +25,7 @@ def going_on(stack: Stack) -> Iterator[Stack]:
 
 
 def failing(stack: Stack, part: str) -> set[str]:
-    """The checks of a part that fail; where several sinks share a process, whichever of them it is."""
+    """A component's failing checks, combined over the sinks that share a process."""
     status, told = Scrape(stack.metrics[part].removesuffix("/metrics")).ready()
     down = {name for name, check in told["checks"].items() if check["status"] == "down"}
     assert (status == 503) == bool(down)
@@ -34,7 +34,7 @@ def failing(stack: Stack, part: str) -> set[str]:
 
 
 def until(is_so: Callable[[], bool]) -> None:
-    """Look again and again, for as long as the test may take."""
+    """Poll until the condition holds."""
     while not _is_so_now(is_so):
         time.sleep(0.2)
 

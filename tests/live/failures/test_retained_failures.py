@@ -1,4 +1,4 @@
-"""Retained messages outlive gateways: both are killed, and whoever subscribes then sees what was acknowledged."""
+"""Acknowledged retained messages survive when both gateways are killed."""
 
 from __future__ import annotations
 

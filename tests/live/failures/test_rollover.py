@@ -1,4 +1,4 @@
-"""Over the ends of batches, where the table is read anew, everything comes once, in order: in-band or by the table."""
+"""Across rollovers, every message arrives once and in order, whether routed in-band or by the table."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ Flows = dict[str, tuple[int, list[int]]]
 
 
 def flows_of(topic: str) -> Flows:
-    """Two thousand numbers at each QoS; at 0 and 2 they alternate between two topics (P02)."""
+    """Two thousand numbers at each QoS; at 0 and 2 they alternate between two topics."""
     numbers = list(range(MESSAGES))
     found = {f"{topic}/1": (1, numbers)}
     for qos in (0, 2):
@@ -33,7 +33,7 @@ def flows_of(topic: str) -> Flows:
 
 
 async def publish(publisher: Peer, flows: Flows, kill: Callable[[], object]) -> None:
-    """Publish the numbers in their order, and do the deed in the middle of them."""
+    """Publish the numbers in order, calling `kill` midway."""
     acknowledged: list[asyncio.Future[int]] = []
     topics_of: dict[int, list[tuple[str, int]]] = defaultdict(list)
     for topic, (qos, numbers) in flows.items():
@@ -44,14 +44,14 @@ async def publish(publisher: Peer, flows: Flows, kill: Callable[[], object]) -> 
             publisher.client.publish(name, b"%d" % number, qos) for name, qos in topics_of[number]
         ]
         if number % 20 == 0:
-            await asyncio.sleep(0.005)  # the pace: some 2,000 a second, so that the kill meets traffic
+            await asyncio.sleep(0.005)  # about 2,000 a second, so that the kill happens during traffic
         if number == MESSAGES // 2:
             kill()
     assert set(await asyncio.wait_for(asyncio.gather(*acknowledged), SECONDS_TO_COME_BACK)) == {0}
 
 
 def sorted_by_topic(messages: list[Publish]) -> Flows:
-    """What came, as it came."""
+    """The received messages by topic, in arrival order."""
     numbers: dict[tuple[str, int], list[int]] = defaultdict(list)
     for message in messages:
         numbers[message.topic, message.qos].append(int(message.payload))
@@ -61,7 +61,7 @@ def sorted_by_topic(messages: list[Publish]) -> Flows:
 async def test_kill_in_the_middle(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """P02, P11: what was written in the batch that is not committed is written again, and comes once at each QoS."""
+    """The uncommitted batch is written again, but each message is delivered once at every QoS."""
     exact, wildcard, publisher = await connect(gw2), await connect(gw2), await connect(gw1)
     flows = flows_of(topic)
     await exact.subscribe(*flows)
@@ -72,7 +72,7 @@ async def test_kill_in_the_middle(
         came = await subscriber.take(3 * MESSAGES, SECONDS_TO_COME_BACK)
         assert sorted_by_topic(came) == flows
     await asyncio.to_thread(stack.wait_restarted, "router", restarts[0], SECONDS_TO_COME_BACK)
-    # What the new router repeats stands before what it gets now, topic by topic.
+    # On each topic, any duplicates from the restarted router precede this message.
     for name in flows:
         await publisher.publish(name, "end")
     for subscriber in (exact, wildcard):
@@ -83,7 +83,7 @@ async def test_kill_in_the_middle(
 async def test_what_is_published_while_it_is_away(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """P08 (b): it goes on where it was, and also finds who subscribed meanwhile."""
+    """The router resumes at its position, and finds the subscriptions made while it was down."""
     publisher, subscriber = await connect(gw1), await connect(gw2)
     restarts = stack.kill("router")
     await subscriber.subscribe(topic, f"{topic}/+")

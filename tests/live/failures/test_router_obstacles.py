@@ -22,7 +22,7 @@ SECONDS_TO_GET_PAST = 300.0
 
 
 def write(kafka: str, topic: str, value: bytes, headers: Headers) -> None:
-    """Write into `tbmq.msg.all`; compressed, as only so more gets in than gets out."""
+    """Write to `tbmq.msg.all` with compression, the only way to get an oversize record in."""
     producer = Producer(
         {
             "bootstrap.servers": kafka,
@@ -36,7 +36,7 @@ def write(kafka: str, topic: str, value: bytes, headers: Headers) -> None:
 
 
 def bogus_route(topic: str) -> tuple[bytes, Headers]:
-    """A message with an in-band route to a node that never was."""
+    """A message with an in-band route to a nonexistent node."""
     route = RouteHit(topic, "nowhere")
     return b"bogus", encode_headers(PublishRecord(topic, b"bogus", node="gw1", routes=[route]))
 

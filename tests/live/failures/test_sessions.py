@@ -1,4 +1,4 @@
-"""I7 under failures: gateways that are killed or stand still, owners that die in a storm, Kafka that stops."""
+"""I7 under failures: killed or stalled gateways, owners that die in a connect storm, and a Kafka outage."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 BOUND = 6.0 + 3.0
 """Seconds within which a killed gateway's clients may go elsewhere: the session timeout, and a little."""
 SLACK = 30.0
-"""What a machine that is busy with other tests, too, may need on top: without that bound they would wait for ever."""
+"""Extra seconds for a busy test machine. A real failure would block the clients forever."""
 
 
 @pytest.fixture
 async def mended(stack: Stack) -> AsyncIterator[Stack]:
-    """The stack, whose parts go on at the end whatever happens."""
+    """The stack; its components are always resumed afterwards."""
     yield stack
     for part in ("kafka", "gw1", "gw2"):
         stack.resume(part)
@@ -45,13 +45,13 @@ async def test_who_was_connected_to_a_killed_gateway_gets_in_elsewhere(
         await within(peer.client.ping())
     await asyncio.to_thread(stack.wait_restarted, "gw2", restarts)
     for peer in back:
-        await within(peer.client.ping())  # the new life of its node took nothing from them
+        await within(peer.client.ping())  # unaffected by the node's new incarnation
 
 
 async def test_an_owner_dies_in_a_storm_of_connects(
     stack: Stack, connect: Connecting, gw1: MqttAddress
 ) -> None:
-    """Each connect on the gateway that lives is answered, in time, and once."""
+    """The surviving gateway answers each CONNECT once and in time."""
     restarts = 0
     loop = asyncio.get_running_loop()
     storm = []
@@ -59,7 +59,7 @@ async def test_an_owner_dies_in_a_storm_of_connects(
         storm.append(asyncio.ensure_future(connect(gw1)))
         if number == 150:
             restarts, killed_at = stack.kill("gw2"), loop.time()
-        await asyncio.sleep(0.005)  # the pace: the kill is to meet connects
+        await asyncio.sleep(0.005)  # paced so that the kill happens during connects
     peers = await asyncio.wait_for(asyncio.gather(*storm), BOUND + SLACK + 30.0)
     assert loop.time() - killed_at < BOUND + SLACK
     for peer in peers:
@@ -75,7 +75,7 @@ async def test_a_gateway_that_stood_still_gives_up_who_has_gone_elsewhere(
     mended.pause("gw2")
     fresh = await connect(gw1, client_id=stale.client_id)
     mended.resume("gw2")
-    # Both were taken for lost; who has not come back elsewhere may come back here.
+    # Both were declared lost; the client that has not moved can reconnect here.
     await within(stale.client.ended)
     await within(bystander.client.ended)
     await within(fresh.client.ping())
@@ -88,7 +88,7 @@ async def test_a_gateway_that_stood_still_gives_up_who_has_gone_elsewhere(
 async def test_what_a_gateway_finds_in_its_sockets_when_it_goes_on_is_not_published_twice(
     mended: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """I5: the client has gone on with its QoS 2 exchange elsewhere, and the gateway that stood still has it to read."""
+    """I5: the client continued its QoS 2 exchange elsewhere, while the stalled gateway has yet to read the packet."""
     watcher = await connect(gw1)
     await watcher.subscribe(topic, qos=2)
     publish, client_id = Publish(topic, b"once", qos=2, packet_id=7), f"{topic}-publisher"
@@ -127,7 +127,7 @@ async def test_connecting_while_kafka_stands_still(
 async def test_connected_clients_stay_when_kafka_is_killed(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
-    """The group of owners is set up anew meanwhile; nobody is taken for lost."""
+    """The owners' consumer group rebalances, and no node is declared lost."""
     peers = [await connect(address) for address in (gw1, gw2) for _ in range(5)]
     restarts = stack.kill("kafka")
     await asyncio.to_thread(stack.wait_restarted, "kafka", restarts)
@@ -141,7 +141,7 @@ async def test_connected_clients_stay_when_kafka_is_killed(
 async def test_takeovers_while_an_owner_dies(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str
 ) -> None:
-    """Clients that hop to the gateway that lives, with their wills; each will goes out at most once."""
+    """Clients move to the surviving gateway, and each will is published at most once."""
     watcher = await connect(gw1)
     await watcher.subscribe(f"{topic}/#", qos=1)
     names = [f"{topic}-hop-{number}" for number in range(40)]

@@ -1,4 +1,4 @@
-"""Share groups while parts die: each message of QoS 2 to exactly one member, whoever dispatched it."""
+"""Shared subscriptions under crashes: each QoS 2 message goes to exactly one member."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def check_given_once(pair: list[Subscriber], qos: int) -> None:
 async def test_a_part_is_killed_in_the_middle(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str, unique: Callable[[str], str], part: str
 ) -> None:
-    """P06. There are several groups at either QoS, so that either gateway dispatches some of them."""
+    """There are several groups at either QoS, so that either gateway dispatches some of them."""
     topics = {qos: f"{topic}/{qos}" for qos in (1, 2)}
     publishers = {qos: await connect(gw1) for qos in topics}
     groups = {f"$share/{name}/{topics[qos]}": qos for name in ("a", "b", "c", "d") for qos in topics}

@@ -1,4 +1,4 @@
-"""P14: the router's table is read anew while it runs; what clients change holds at once, and by each table after."""
+"""Subscription changes take effect immediately, and stay in effect when the router reloads its table."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 PATIENCE = 150.0
 NEW_TABLES = 2
-"""With the first, what was carried in-band stands in the table, and what has ended is gone from it."""
+"""The first reload adds the in-band routes to the table and drops the removed ones."""
 
 
 def generation(stack: Stack) -> int:
-    """Which generation of the router is in charge: each has read the table anew."""
+    """The router's current generation; each one reloads the table."""
     return RouterLog(stack.kafka, stack.topics).load().generation.number
 
 
@@ -68,7 +68,7 @@ async def test_changes_are_honoured(
     for peer, qos in ((steady, 2), (new, 1), (raised, 1), (lowered, 0)):
         came = await peer.take(len(moments), PATIENCE)
         assert [(message.payload.decode(), message.qos) for message in came] == [(m, qos) for m in moments]
-    # What stands behind all of them came, and nothing else.
+    # Only the final messages arrived.
     assert await gone.payloads(len(moments), PATIENCE) == moments
     assert not gone.inbox
     back = await connect(gw2, client_id=client_id, clean_start=False, properties=short)

@@ -1,4 +1,4 @@
-"""Hooks on a batch: what transformations and rules make of messages, and who gets it."""
+"""The output and recipients of transformations and rules, on a batch."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def to_celsius(messages: DataFrame) -> DataFrame:
 
 @pytest.fixture
 def here(monkeypatch: pytest.MonkeyPatch) -> str:
-    """By this name a configuration finds this module's functions."""
+    """The module name under which a configuration finds these functions."""
     monkeypatch.setitem(sys.modules, "hooks_of_a_test", sys.modules[__name__])
     return "hooks_of_a_test"
 
@@ -145,7 +145,7 @@ def parquet_lookup(spark: SparkSession, folder: Path) -> str:
 
 
 def jdbc_lookup(spark: SparkSession, folder: Path) -> str:
-    """In the database that Spark itself brings."""
+    """A lookup in Spark's bundled database."""
     java: Any = spark
     java._jvm.java.lang.System.setProperty("derby.stream.error.file", str(folder / "derby.log"))
     options = {"url": f"jdbc:derby:memory:{uuid.uuid4().hex};create=true", "dbtable": "devices"}
@@ -225,7 +225,7 @@ def test_what_has_become_too_large_is_dropped(spark: SparkSession, tmp_path: Pat
 
 
 def test_a_rule_makes_one_message_more(spark: SparkSession, tmp_path: Path) -> None:
-    """Each is routed behind its message, under a source partition of its own, on its message's way."""
+    """A derived message follows its original on the same path, with its own source partition."""
     hot = (
         "SELECT concat('alarm/', topic) AS topic, get_json_object(CAST(payload AS STRING), '$.t') AS payload "
         "FROM messages WHERE CAST(get_json_object(CAST(payload AS STRING), '$.t') AS INT) > 30"
@@ -271,7 +271,7 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
 
 
 def test_fresh_routes_of_a_new_topic(spark: SparkSession, tmp_path: Path) -> None:
-    """Those that match the new topic too stay; what a hook did not touch has all of its own (I2)."""
+    """A rewritten topic keeps the in-band routes that still match; an unchanged one keeps all (I2)."""
     hits = [RouteHit("#", "n1"), RouteHit("a/+", "n2"), RouteHit("+/b", "n3")]
     record = PublishRecord("a/b", b"", routes=hits)
     nobody = rows.routes(spark, ("nobody", "n9"))

@@ -33,7 +33,7 @@ def configured(folder: Path) -> Path:
 @pytest.mark.live
 @pytest.mark.timeout(400)
 def test_hooks_over_rollovers_and_a_restart(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
-    """P11 for what rules make: each once, in order, though generations overlap and a router is started anew."""
+    """Derived messages arrive once and in order, despite overlapping generations and a restart."""
     broker.create_nodes("n1")
     broker.subscribe("c1", "#", "n1")
     broker.flush()

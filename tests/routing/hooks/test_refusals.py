@@ -1,4 +1,4 @@
-"""Hooks that cannot be: each is refused before a message is taken, with a sentence that says what to change."""
+"""Invalid hooks are rejected at startup, with an error that states the remedy."""
 
 from __future__ import annotations
 

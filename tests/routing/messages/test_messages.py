@@ -64,7 +64,7 @@ def records(spark: SparkSession) -> DataFrame:
 
 
 def row(topic: str, offset: int, **others: Any) -> dict[str, Any]:
-    """A message of which only what is told is no default."""
+    """A message row with defaults for the fields not given."""
     nothing = dict.fromkeys(
         ("content_type", "response_topic", "correlation_data", "payload_format", "message_expiry", "published_at",
          "will", "routes")

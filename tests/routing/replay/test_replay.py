@@ -31,7 +31,7 @@ ADDED = {"client_id": "new", "filter": "city/+", "node": "n9", "qos": 2}
 
 @pytest.fixture
 def replay(spark: SparkSession, broker: Broker) -> Replay:
-    """A day in a small city: subscriptions, messages, one of them with a fresh route, and a probe."""
+    """Subscriptions, messages (one with an in-band route) and a probe."""
     broker.subscribe("c1", "city/oslo", "n1", qos=1)
     broker.subscribe("d1", "city/#", "n1", qos=1, kind="device")
     broker.publish("city/oslo", b"1", qos=1)
@@ -65,7 +65,7 @@ def test_who_would_have_got_a_message_and_why(replay: Replay, broker: Broker) ->
     nothing = replay.table(as_of=encode_offsets({0: 0, 1: 0}))
     assert who(replay.explain(records, nothing)) == IN_BAND
     assert sum(table.version.values()) == 2
-    # The table that was chosen stays, whatever is subscribed now.
+    # The chosen table ignores later changes.
     broker.unsubscribe("c1", "city/oslo")
     broker.flush()
     assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
@@ -81,7 +81,7 @@ def test_what_if(replay: Replay) -> None:
     assert who(replay.explain(records, changed)) == {
         ("city/oslo", "city/oslo", "node", "n1", "table", "c1", 1),
         ("city/oslo", "city/+", "node", "n9", "assumed", "new", 1),
-        # About city/rome the changed table alone decides: what a gateway carried for it does not count.
+        # city/rome has a what-if change, so its in-band route is ignored.
         ("city/rome", "city/+", "node", "n9", "assumed", "new", 0),
     }
 
@@ -116,10 +116,12 @@ def test_a_replay_into_kafka_topics_goes_on_where_it_was_ended(
     wanted = request(broker, into.prefix, assumptions=Assumptions.of([ADDED]))
     place = str(tmp_path / "replay")
     with monkeypatch.context() as patch:
-        patch.setattr(run, "create_missing", _fail)  # It ends when all is chosen and nothing is written.
+        patch.setattr(
+            run, "create_missing", _fail
+        )  # Fail after the range and table are saved, before anything is written.
         with pytest.raises(InterruptedError):
             run_replay(replay.spark, wanted, place)
-    # What comes meanwhile is not part of it: neither messages nor subscriptions.
+    # The resumed replay ignores later messages and subscriptions.
     broker.subscribe("late", "city/oslo", "n1")
     broker.subscribe("late", "city/oslo", "n7")
     broker.publish("city/oslo", b"late")

@@ -1,4 +1,4 @@
-"""Assumptions: what may be assumed, and that it becomes the record that it would have been."""
+"""What-if changes are validated, and encoded like real subscription records."""
 
 from __future__ import annotations
 

@@ -31,13 +31,13 @@ P = subscription_partition("a", 2)
 
 @pytest.fixture
 def table(broker: Broker, snapshot_dir: Path) -> RoutePartition:
-    """The partition where the filters of these tests stand."""
+    """The partition that holds these tests' filters."""
     broker.create_nodes("n1", "n2")
     return RoutePartition(broker.bootstrap, broker.topics, P, snapshot_dir)
 
 
 def filter_here(start: str) -> str:
-    """A filter that begins so and stands in that partition."""
+    """A filter with this prefix that maps to that partition."""
     return next(f for i in range(1000) if subscription_partition(f := f"{start}{i}", 2) == P)
 
 
@@ -48,7 +48,7 @@ def kinds(table: RoutePartition) -> set[tuple[str, str]]:
 
 
 def rows(table: RoutePartition, shapes: list[str] | None = None) -> tuple[set[tuple[str, str]], int]:
-    """({(route key, node)}, version); checks that all rows are distinct and tell the same version."""
+    """({(route key, node)}, version); checks that all rows are distinct and have the same version."""
     found = pa.Table.from_batches(table.batches(shapes)).to_pylist()
     assert len({(r["route_key"], r["kind"], r["node"]) for r in found}) == len(found)
     assert {r["table_partition"] for r in found} == {P}
@@ -83,7 +83,7 @@ def test_rows_are_distinct_and_the_last_record_of_a_key_wins(broker: Broker, tab
 def test_a_snapshot_spares_the_log(
     broker: Broker, table: RoutePartition, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """P14: a table in which nothing has changed is not read anew from Kafka."""
+    """An unchanged table is not read from Kafka again."""
     broker.subscribe("c1", "a", "n1")
     broker.flush()
     first = rows(table)
@@ -116,7 +116,7 @@ def test_a_snapshot_that_cannot_be_used_is_rebuilt(
 
 
 class ForgetfulClient:
-    """A Kafka client that is told, so many times, that a log is shorter than it is."""
+    """A Kafka client that reports a stale end offset a given number of times."""
 
     def __init__(self, client: Any, end: int, lies: int) -> None:
         self._client, self._end, self.lies = client, end, lies
@@ -187,7 +187,7 @@ def test_a_directory_that_cannot_be_written_costs_only_time(
 def test_unreadable_and_foreign_records_are_passed_over(broker: Broker, table: RoutePartition) -> None:
     broker.subscribe("c1", "a", "n1")
     broker.subscribe("c2", "a", "n2")
-    broker.write_subscription("c2", "a", b"{")  # Compaction would remove what stood here before.
+    broker.write_subscription("c2", "a", b"{")  # Compaction would remove the key's earlier record.
     for number, value in enumerate(
         (b"[]", b"null", b"\xff", b'{"filter":"a"}', b'{"node":"n2"}', b'{"filter":"a","node":"\\ud800"}')
     ):
@@ -296,7 +296,7 @@ def test_a_long_tail_is_merged_in_blocks(
 
 
 def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, snapshot_dir: Path) -> None:
-    """P16: the log ends with a transaction marker, aborted records are missing, compaction has removed most of it."""
+    """The log ends with a transaction marker, aborted records are missing, compaction has removed most of it."""
     topics = broker.topics
     subscriptions = topics.shared(2, 2)[1]
     broker.delete(topics.subscriptions)
@@ -338,11 +338,11 @@ def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, s
     assert before[0] == {("a", "n1")}
     assert before[1] == 152  # Three for each transaction, and two: markers count.
     again = RoutePartition(kafka.bootstrap, topics, P, snapshot_dir / "again")
-    assert rows(again) == before  # Kafka told once that it is empty; it had been read, so it is asked again
+    assert rows(again) == before  # a stale empty end offset is queried again
     producer.begin_transaction()
     write("c2", "n2")
     producer.commit_transaction(20)
-    # The coordinator answers before the marker stands in the log.
+    # The commit returns before its marker is in the log.
     while table.read().offset < 154:
         assert time.monotonic() < until + 20
     assert rows(table) == rows(again) == ({("a", "n1"), ("a", "n2")}, 154)

@@ -40,7 +40,7 @@ entries = st.builds(
 
 
 def state_of(log: Log, block: int, gathered: int = 1) -> pa.Table:
-    """Read a log in blocks, as a partition's reader does, which gathers so many changes before it merges them."""
+    """Read a log in blocks like a partition reader, buffering `gathered` changes per merge."""
     state, pending = empty_state(), CHANGES_SCHEMA.empty_table()
     for start in range(0, len(log), block):
         latest: Latest = {}

@@ -1,4 +1,4 @@
-"""The subscription table in a Spark session: as of a moment, with assumptions, as subscriptions, and its changes."""
+"""The subscription table in Spark: past positions, what-if changes, and the subscriptions and changes views."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def table(spark: SparkSession, broker: Broker) -> Callable[..., DataFrame]:
 
 
 def at(offset: int) -> str:
-    """So many records of the partition of the filter `a`, and none of the other."""
+    """The position at this offset in the partition of filter `a`, and at 0 in the other."""
     return encode_offsets({P: offset, 1 - P: 0})
 
 
@@ -60,7 +60,7 @@ def write(broker: Broker) -> None:
 
 def test_the_table_as_of_a_moment(broker: Broker, table: Callable[..., DataFrame]) -> None:
     write(broker)
-    # That no node has a Kafka topic here is no matter: a table of the past may name what is gone.
+    # The nodes have no Kafka topics, but a past table may name deleted targets.
     assert routes(table(as_of=at(0))) == set()
     assert routes(table(as_of=at(2))) == {("node", "n1", 2)}
     assert routes(table(as_of=at(3))) == {("node", "n1", 3), ("node", "n2", 3)}
@@ -81,7 +81,7 @@ def test_assumptions_are_told_from_what_stands_in_the_log(
         return routes(table(as_of=at(2), assume=Assumptions.of(add, remove).encode()))
 
     added = {"client_id": "new", "filter": "a", "node": "n1"}
-    # Somebody at n1 has the filter: one more changes nothing. At n9 nobody has.
+    # n1 already has this route, so another subscriber changes nothing. n9 does not.
     assert assume([added]) == {("node", "n1", 2)}
     assert assume([{**added, "node": "n9"}]) == {("node", "n1", 2), ("node", "n9", None)}
     one, both = [{"client_id": "c1", "filter": "a"}], [{"client_id": c, "filter": "a"} for c in ("c1", "c2")]
@@ -157,7 +157,7 @@ def test_what_cannot_be_asked_for_is_told(
 def test_what_compaction_may_have_removed_is_an_error(
     kafka: LiveKafka, unique: Callable[[str], str], broker: Broker
 ) -> None:
-    """In a topic that is compacted at once: c1's first record is replaced behind the moment, and goes."""
+    """Compaction removes c1's first record, which was superseded after the requested position."""
     topics = KafkaTopics(unique("compacted"))
     subscriptions = topics.shared(2, 2)[1]
     fast = {"segment.ms": "100", "min.cleanable.dirty.ratio": "0.001", LAG_SETTING: "0"}
@@ -192,5 +192,5 @@ def test_what_compaction_may_have_removed_is_an_error(
         past(2).latest()
     put("c1", "n4")
     put("c1", "n5")
-    # At the end all is there; and behind a key that stands twice, nothing is compacted.
+    # The table is complete at the log's end, and after any key that occurs twice.
     assert nodes(number + 2) == {"n2", "n5", "n9"}

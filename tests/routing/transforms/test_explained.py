@@ -67,7 +67,7 @@ def test_explain_targets(spark: SparkSession) -> None:
     expected = spark.createDataFrame(
         [
             (*message, "a/b", "node", "n1", "table", 0, 1),
-            (*message, "a/+", "node", "n1", "table", 0, 1),  # In-band, too, and told once.
+            (*message, "a/+", "node", "n1", "table", 0, 1),  # Also in-band, but listed once.
             (*message, "a/+", "node", "n9", "assumed", 0, None),
             (*message, "a/b", "device", "c1", "table", 1, 4),
             (*message, "#", "device", "c9", "in-band", None, None),
@@ -112,7 +112,7 @@ def test_explain_clients(spark: SparkSession) -> None:
     assert clients(1, ("node", "n1"), ("device", "d"), ("share", "g"), ("node", "n7")) == {
         ("n1", "c1", None, 0), ("n1", "c2", None, 1), ("d", "d", None, 1),
         ("g", "m1", "g", 1), ("g", "m2", "g", 0),
-        ("n7", None, None, None),  # Nobody that the table knows.
+        ("n7", None, None, None),  # No matching subscription in the table.
     }  # fmt: skip
     # At QoS 0 a persistent client gets it by its node, with all others there.
     assert clients(0, ("node", "n1")) == {("n1", client, None, 0) for client in ("c1", "c2", "d")}
