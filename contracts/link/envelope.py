@@ -14,27 +14,28 @@ from contracts.link import messages
 PUBLISH = "publish"
 """The kind of a record that has the format of `tbmq.msg.all`."""
 _HEADER = "link"
+_Number = Annotated[int, msgspec.Meta(ge=-(1 << 53), le=1 << 53)]
 _Name = Annotated[str, msgspec.Meta(max_length=100)]
 
 
-class SpoolPosition(msgspec.Struct, frozen=True, array_like=True):
+class SpoolPosition(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Identifies a spooled message, whichever incarnation sends it and however often."""
 
     stream: Annotated[str, msgspec.Meta(max_length=32)]
     """Names the process that spooled it."""
-    sequence: int
+    sequence: _Number
     """Consecutive within the stream."""
-    at_ms: int
+    at_ms: _Number
     """When the edge received it."""
     is_oldest: bool
     """Whether the spool holds no earlier message."""
 
 
-class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """What a record is, and to which incarnation it belongs. The topic identifies the node."""
 
     kind: _Name
-    """`PUBLISH`, a `Log`, or the class name of a request or event."""
+    """`PUBLISH`, `SPOOLED`, a `Log`, or the class name of a request or event."""
     boot: _Name
     sequence: int = 0
     """Numbers an incarnation's uplink records from 1. An answer repeats that of its query."""
@@ -46,7 +47,7 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True)
     exchange: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
     """See `InboundMessage.exchange`."""
     spooled: SpoolPosition | None = None
-    """Of a publish from the spool, which has no `sequence`."""
+    """Of messages from the spool, which have no `sequence`."""
 
     def header(self) -> tuple[str, bytes]:
         """The Kafka header."""

@@ -15,10 +15,11 @@ from contracts import (
 from contracts.errors import ContractError, RecordError
 from contracts.headers import Headers
 from contracts.link import messages
-from contracts.link.envelope import PUBLISH, Envelope, read_envelope
+from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
 from contracts.link.leases import Fence, Join, Leave
 from contracts.link.messages import Request
 from contracts.link.port import InboundMessage, Log
+from contracts.link.spooled import SPOOLED, unpack
 from contracts.routed_record import decode_route
 from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, WillBegun
 from contracts.shared_record import RecordHeaders
@@ -50,6 +51,7 @@ class Entry(NamedTuple):
     """A record of an uplink or of the inbox."""
 
     offset: int
+    """Reading resumes behind it. Within a record of spooled messages, all but the last have the offset before."""
     envelope: Envelope
     content: InboundMessage | LogRecord | Request | bytes | ContractError
     """Bytes are a request for a service, which decodes it."""
@@ -64,25 +66,45 @@ def read_inbox(record: Message) -> Entry:
         return Entry(offset_of(record), NO_ENVELOPE, error)
 
 
-def read_uplink(record: Message, node: str) -> Entry:
-    """A record of this node's uplink."""
+def read_uplink(record: Message, node: str) -> list[Entry]:
+    """A record of this node's uplink: one entry, or one for each of its spooled messages."""
     offset, envelope = offset_of(record), NO_ENVELOPE
     try:
         headers = _headers(record)
         envelope = read_envelope(headers)
-        if envelope.kind == PUBLISH:
-            return Entry(
-                offset, envelope, read_publish(record.key(), record.value(), headers[1:], node, envelope)
-            )
-        if (log := _LOGS.get(envelope.kind)) is not None:
-            own_headers = [(name, value or b"") for name, value in headers[1:]]
-            found = LogRecord(log, record.key() or b"", record.value(), own_headers)
-            return Entry(offset, envelope, _checked(found, node))
-        if (kind := _LEASE_REQUESTS.get(envelope.kind)) is not None:
-            return Entry(offset, envelope, messages.decode(kind, record.value()))
-        return Entry(offset, envelope, record.value() or b"")
+        if envelope.kind == SPOOLED and (first := envelope.spooled) is not None:
+            return _spooled(record, node, envelope.boot, first)
+        return [Entry(offset, envelope, _content(record, headers[1:], node, envelope))]
     except ContractError as error:
-        return Entry(offset, envelope, error)
+        return [Entry(offset, envelope, error)]
+
+
+def _content(
+    record: Message, headers: RecordHeaders, node: str, envelope: Envelope
+) -> InboundMessage | LogRecord | Request | bytes:
+    if envelope.kind == PUBLISH:
+        return read_publish(record.key(), record.value(), headers, node, envelope)
+    if (log := _LOGS.get(envelope.kind)) is not None:
+        own_headers = [(name, value or b"") for name, value in headers]
+        return _checked(LogRecord(log, record.key() or b"", record.value(), own_headers), node)
+    if (kind := _LEASE_REQUESTS.get(envelope.kind)) is not None:
+        return messages.decode(kind, record.value())
+    return record.value() or b""
+
+
+def _spooled(record: Message, node: str, boot: str, first: SpoolPosition) -> list[Entry]:
+    """If one of the messages has to wait, the record is read again and those before it are skipped as duplicates."""
+    entries: list[Entry] = []
+    before = offset_of(record) - 1
+    for sequence, (ms, key, value, headers) in enumerate(unpack(record.value()), first.sequence):
+        position = SpoolPosition(first.stream, sequence, first.at_ms + ms, first.is_oldest and not entries)
+        envelope = Envelope(PUBLISH, boot, spooled=position)
+        try:
+            entries.append(Entry(before, envelope, read_publish(key, value, headers, node, envelope)))
+        except ContractError as error:
+            entries.append(Entry(before, envelope, error))
+    entries[-1] = entries[-1]._replace(offset=before + 1)
+    return entries
 
 
 def _headers(record: Message) -> RecordHeaders:

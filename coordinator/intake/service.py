@@ -17,11 +17,11 @@ from coordinator.intake.expiry import has_expired
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.peers import Epochs, RemotePeers
 from coordinator.intake.reader import EdgeDiscovery, SourceReader
+from coordinator.intake.records import Entry
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.node_topics import node_topic
 from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio import Message
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
@@ -123,13 +123,20 @@ class Intake(Role[IntakePartition]):
             self._topics.uplink(node), node, state, self._context.node, self._subscriptions.is_clean_at
         )
 
-    def _decide(self, records: Mapping[Source, Sequence[Message]], decided: Mapping[Source, Effects]) -> None:
-        entries = [(source, source.read(record)) for source in decided for record in records.get(source, ())]
-        messages = [entry.content for _, entry in entries if isinstance(entry.content, InboundMessage)]
+    def _decide(self, records: Mapping[Source, Sequence[Entry]], decided: Mapping[Source, Effects]) -> None:
+        entries = [(source, entry) for source in decided for entry in records.get(source, ())]
+        # Duplicates are left out, or their pending routes could use up the batch's room at every attempt.
+        wanted = [
+            entry.content
+            if isinstance(entry.content, InboundMessage) and not source.is_duplicate(entry)
+            else None
+            for source, entry in entries
+        ]
+        messages = [message for message in wanted if message is not None]
         verdicts = iter(self._publisher.prepare(messages) if messages else ())
         postponed: set[Source] = set()
-        for source, entry in entries:
-            prepared = next(verdicts) if isinstance(entry.content, InboundMessage) else _NO_MESSAGE
+        for (source, entry), message in zip(entries, wanted, strict=True):
+            prepared = _NO_MESSAGE if message is None else next(verdicts)
             if prepared is None:  # its pending routes do not fit until the router has loaded some
                 postponed.add(source)
             elif source not in postponed:

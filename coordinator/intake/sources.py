@@ -73,9 +73,13 @@ class Source:
         self.paused_until = 0.0
         """By `time.monotonic`. Reading then resumes at `next_offset`."""
 
-    def read(self, record: Message) -> Entry:
+    def read(self, record: Message) -> list[Entry]:
         """Validate a record."""
-        return read_inbox(record)
+        return [read_inbox(record)]
+
+    def is_duplicate(self, entry: Entry) -> bool:  # noqa: ARG002 - the inbox has none
+        """Whether it is a spooled message that an earlier batch has published."""
+        return False
 
     def apply(self, entry: Entry, prepared: Prepared | Result, effects: Effects) -> None:
         """Add the next entry's effects; `prepared` is the publisher's verdict if the entry is a message."""
@@ -119,9 +123,14 @@ class Uplink(Source):
         self.unanswerable_since: float | None = None
         self._coordinator, self._is_clean_at = coordinator, is_clean_at
 
-    def read(self, record: Message) -> Entry:
+    def read(self, record: Message) -> list[Entry]:
         """See `Source`."""
         return read_uplink(record, self.node)
+
+    def is_duplicate(self, entry: Entry) -> bool:
+        """See `Source`."""
+        position = entry.envelope.spooled
+        return position is not None and position.sequence <= self.state.streams.get(position.stream, 0)
 
     def announce(self, effects: Effects) -> None:
         """Begin a new epoch."""

@@ -40,7 +40,7 @@ class Backlog:
 
     def set_oldest(self, batch: Batch) -> None:
         """Measure `age` from this batch's first message."""
-        arrived_at_ms = self.booted_at_ms(batch) + batch.messages()[0][0]
+        arrived_at_ms = self.booted_at_ms(batch) + batch.uptime_ms
         self._oldest_uptime_ms = min(arrived_at_ms - self.clock.booted_at_ms(), uptime_ms())
 
     def booted_at_ms(self, batch: Batch) -> int:

@@ -7,14 +7,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from contracts.headers import Headers
 from contracts.link.port import InboundMessage
-
-StoredMessage = tuple[int, str, bytes, Headers]
-"""The uptime at its arrival in ms, its topic, payload and headers."""
+from contracts.link.spooled import PackedMessage
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(list[StoredMessage]).decode
+_split = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 class Batch(NamedTuple):
@@ -33,14 +30,20 @@ class Batch(NamedTuple):
         """The number of messages."""
         return self.last - self.first + 1
 
-    def messages(self) -> list[StoredMessage]:
-        """Decode `data`."""
-        return _decode(self.data)
+    @property
+    def uptime_ms(self) -> int:
+        """When the first message arrived."""
+        first: PackedMessage = msgspec.msgpack.decode(self.messages()[0], type=PackedMessage)
+        return first[0]
+
+    def messages(self) -> list[msgspec.Raw]:
+        """The encoded messages."""
+        return _split(self.data)
 
 
 def encode_message(message: InboundMessage, uptime_ms: int) -> msgspec.Raw:
-    """A `StoredMessage` as MessagePack."""
-    return msgspec.Raw(_encode((uptime_ms, message.topic, message.payload, message.headers)))
+    """A `PackedMessage` as MessagePack."""
+    return msgspec.Raw(_encode((uptime_ms, message.topic.encode(), message.payload, message.headers)))
 
 
 def join_messages(encoded: Sequence[msgspec.Raw]) -> bytes:

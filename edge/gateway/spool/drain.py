@@ -7,14 +7,13 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from contracts.headers import Headers
 from contracts.link.envelope import SpoolPosition
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.window import Window
 
-Send = Callable[[SpoolPosition, str, bytes, Headers], None]
-"""Appends a message to the uplink: its position, topic, payload and headers."""
+Send = Callable[[SpoolPosition, Batch], None]
+"""Appends a batch to the uplink; see `contracts.link.spooled` for the position."""
 
 
 class Drain:
@@ -68,12 +67,6 @@ class Drain:
             self._backlog.set_oldest(batch)
         self._in_flight.append((batch, time.monotonic()))
         self._window.sent(batch)
-        booted_at_ms = self._backlog.booted_at_ms(batch)
-        for sequence, (uptime_ms, topic, payload, headers) in enumerate(batch.messages(), batch.first):
-            self._send(
-                SpoolPosition(batch.stream, sequence, booted_at_ms + uptime_ms, is_oldest),
-                topic,
-                payload,
-                headers,
-            )
-            is_oldest = False
+        self._send(
+            SpoolPosition(batch.stream, batch.first, self._backlog.booted_at_ms(batch), is_oldest), batch
+        )

@@ -9,17 +9,20 @@ from __future__ import annotations
 import time
 from collections import deque
 
-from contracts.headers import Headers
 from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
 from contracts.link.leases import UNORDERED_KINDS, Committed, Leave
 from contracts.link.messages import Request
 from contracts.link.port import FENCED, InboundMessage
+from contracts.link.spooled import MAX_MESSAGES, SPOOLED
 from edge.gateway.link.uplink import UplinkRecord, UplinkWriter
+from edge.gateway.spool.batches import Batch, join_messages
 from edge.gateway.spool.drain import Drain
 from edge.gateway.spool.errors import SpoolError
 from edge.gateway.spool.spool import Spool
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
+
+_LARGE_BYTES = 64 << 10  # such a message travels alone, so that its record fits wherever the message does
 
 
 class SpoolingUplink(UplinkWriter):
@@ -98,14 +101,24 @@ class SpoolingUplink(UplinkWriter):
         else:
             self._queue.append((self._spool.last, time.monotonic(), record))
 
-    def _forward(self, position: SpoolPosition, topic: str, payload: bytes, headers: Headers) -> None:
-        envelope = Envelope(PUBLISH, self._boot, spooled=position)
-        self._appender.enqueue(
-            self._topic, payload, topic.encode(), [envelope.header(), *headers], self._appended, 0
-        )
-        self._sent = position.sequence
-        while self._queue and self._queue[0][0] <= self._sent:
-            super()._send(self._queue.popleft()[2])
+    def _forward(self, position: SpoolPosition, batch: Batch) -> None:
+        """One record for the batch, unless queued records belong between its messages."""
+        messages, queue = batch.messages(), self._queue
+        while messages:
+            count = min(len(messages), MAX_MESSAGES)
+            if queue:
+                count = min(count, max(queue[0][0] - position.sequence + 1, 1))
+            if count > 1 and len(messages[count - 1]) > _LARGE_BYTES:  # only a batch's last one can be
+                count -= 1
+            header = Envelope(SPOOLED, self._boot, spooled=position).header()
+            self._appender.enqueue(
+                self._topic, join_messages(messages[:count]), b"", [header], self._appended, 0
+            )
+            del messages[:count]
+            self._sent = position.sequence + count - 1
+            position = SpoolPosition(position.stream, self._sent + 1, position.at_ms, is_oldest=False)
+            while queue and queue[0][0] <= self._sent:
+                super()._send(queue.popleft()[2])
 
     def _appended(self, error: KafkaError | None, record: Message) -> None:
         if error is None:

@@ -57,7 +57,7 @@ class Topic:
 
     def effects(self):
         effects = Effects()
-        for entry in map(self.uplink.read, self.records[self.uplink.next_offset :]):
+        for [entry] in map(self.uplink.read, self.records[self.uplink.next_offset :]):
             is_message = isinstance(entry.content, InboundMessage)
             self.uplink.apply(entry, Prepared(entry.content) if is_message else Result(), effects)
         return effects

@@ -65,7 +65,7 @@ class Site:
         """One transaction, by a coordinator that has just loaded the edge's record."""
         intake = Uplink("uplink", "edge", decode_edge(encode_edge(self.state)), "gw", lambda *_: False)
         records, self.in_flight, effects = self.in_flight, [], Effects()
-        for entry in map(intake.read, records):
+        for entry in (one for record in records for one in intake.read(record)):
             is_message = isinstance(entry.content, InboundMessage)
             intake.apply(entry, Prepared(entry.content) if is_message else Result(), effects)
         self.state = intake.state

@@ -12,6 +12,8 @@ from contracts.link.leases import Committed, Heartbeat, Leave
 from contracts.link.port import FENCED, Log, Result
 from contracts.link.publishing import GetPublishEnds
 from contracts.wall_clock import epoch_ms
+from coordinator.intake.sources import Effects, Uplink
+from coordinator.publishing.batch_publisher import Prepared
 from edge.gateway.spool.batches import Batch
 from edge.gateway.spool.window import Window
 
@@ -65,12 +67,35 @@ async def test_a_replaced_folder_neither_repeats_nor_hides_messages(site, tmp_pa
 
 async def test_what_the_uplink_has_lost_goes_to_the_next_coordinator(site):
     site.join()
-    await asyncio.gather(*map(site.publish, "abc"))
+    for topic in "abc":
+        await site.publish(topic)
     await site.sent(3)
     del site.in_flight[1]
     site.commit()
     site.uplink.request(Heartbeat(), 2)
     assert await site.drain() == ["a", "b", "c"]
+
+
+async def test_a_record_holds_many_messages_but_a_large_one_travels_alone(site):
+    site.join()
+    for topic in ["t"] * 1_200 + ["invalid/#"]:
+        site.publish(topic)
+    await site.publish("large", bytes(100_000))
+    await site.sent()
+    assert len(site.in_flight) == 3
+    assert await site.drain() == ["t"] * 1_200 + ["large"]
+
+
+async def test_a_record_that_was_applied_in_part_is_read_again(site):
+    site.join()
+    await asyncio.gather(*map(site.publish, "abc"))
+    await site.sent()
+    intake, [record] = Uplink("uplink", "edge", site.state, "gw", None), site.in_flight
+    first = intake.read(record)[0]
+    intake.apply(first, Prepared(first.content), Effects())
+    assert intake.next_offset == record.offset()
+    assert [intake.is_duplicate(one) for one in intake.read(record)] == [True, False, False]
+    assert await site.drain() == ["b", "c"]
 
 
 async def test_only_lease_requests_overtake_the_backlog(site):
@@ -80,7 +105,7 @@ async def test_only_lease_requests_overtake_the_backlog(site):
     site.publish("b")
     site.uplink.request(Heartbeat(), 1)
     await site.sent(4)
-    assert kinds(site) == ["Heartbeat", "publish", "GetPublishEnds", "publish"]
+    assert kinds(site) == ["Heartbeat", "spooled", "GetPublishEnds", "spooled"]
     assert len(site.commit().requests) == 2
 
 
@@ -152,7 +177,7 @@ async def test_a_backlog_stays_on_disk_until_the_coordinator_commits(site):
     await asyncio.gather(*(site.publish("t", bytes(10_000)) for _ in range(300)))
     site.join()
     await site.sent()
-    assert len(site.in_flight) < 10
+    assert len(site.in_flight) < 4
     assert len(await site.drain()) == 300
 
 
