@@ -1,9 +1,9 @@
 # The whole system on one machine, with two gateways and two routers. From the root of the clone:
-#   cp docs/deploy/compose.env.example docs/deploy/.env       # and put passwords of your own into it
+#   cp docs/deploy/compose.env.example docs/deploy/.env       # then set the passwords
 #   docker compose -f docs/deploy/compose.yaml up --build --detach
 #   docker compose -f docs/deploy/compose.yaml run --rm --no-deps admin users add ann
-# Histories take a JVM each, so they start by name only: --profile archive, --profile messages, --profile statistics.
-# Ports are open on this machine alone: nobody is asked who it is until SLUICEMQ_AUTH_PROVIDERS says so (docs/security.md).
+# Each history sink needs a JVM, so they are optional: --profile archive, --profile messages, --profile statistics.
+# Ports are published on loopback only, because clients are not authenticated by default (docs/security.md).
 name: sluicemq
 
 x-build-gateway: &build-gateway
@@ -22,7 +22,7 @@ x-part: &part
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # What has ended its connections in order is quicker; what is killed loses nothing either.
+  # Time for a graceful shutdown. A kill loses nothing, but recovery takes longer.
   stop_grace_period: 60s
   logging:
     options:
@@ -72,11 +72,11 @@ services:
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
       KAFKA_LOG_DIRS: /var/lib/kafka/data
-      # Topics are created on purpose, with the settings that they must have, or not at all.
+      # An auto-created topic would have the wrong settings.
       KAFKA_AUTO_CREATE_TOPICS_ENABLE: "false"
       # Readers wait for the open transaction of a killed gateway until the broker notices its timeout.
       KAFKA_TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS: 500
-      # One broker: nothing to replicate, nobody to wait for.
+      # A single broker needs no replication or rebalance delay.
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: 1
@@ -107,7 +107,7 @@ services:
   valkey:
     image: valkey/valkey:9.1.2
     restart: unless-stopped
-    # It keeps what it has, and never evicts: an evicted key is a lost message.
+    # An evicted key would be a lost message.
     command:
       - valkey-server
       - --appendonly

@@ -1,10 +1,9 @@
 #!/bin/sh
-# Installs SluiceMQ into a folder of its own: the images are made by it, and so is a machine for the systemd units.
+# Installs SluiceMQ into its own folder, for the images and the systemd units.
 #   install.sh /opt/sluicemq dist/sluicemq-0.1.0-py3-none-any.whl spark,postgresql
-# FOLDER/bin has the commands. With the extra "spark", FOLDER/spark is a SPARK_HOME that has the connector to Kafka, so that
-# no start fetches it, and FOLDER/jobs has the jobs, by names that do not change with the version of Python. "delta" behind
-# all that gives it the jars of Delta Lake too, for archives that are its tables.
-# PYTHON names the interpreter, python3 otherwise.
+# FOLDER/bin has the commands. With the extra "spark", FOLDER/spark is a SPARK_HOME with the Kafka connector, and
+# FOLDER/jobs has the job files at paths that do not depend on the Python version. "delta" adds the Delta Lake jars.
+# PYTHON selects the interpreter (default: python3).
 set -eu
 
 if [ $# -lt 3 ] || [ $# -gt 4 ] || [ "${4:-delta}" != delta ]; then
@@ -21,7 +20,7 @@ case ",$extras," in
     *) exit 0 ;;
 esac
 
-# Where a package was installed, without importing it. -P: not the clone's own, where this may be run.
+# Locates an installed package without importing it. -P ignores a clone in the working directory.
 place() {
     "$folder/bin/python" -P -c 'import importlib.util, os, sys
 print(os.path.dirname(importlib.util.find_spec(sys.argv[1]).origin))' "$1"

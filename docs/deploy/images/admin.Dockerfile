@@ -1,4 +1,4 @@
-# The image of the administration, and of `sluicemq`'s other commands. From the root of the clone:
+# The admin server and the command line. From the root of the clone:
 #   docker build -f docs/deploy/images/admin.Dockerfile -t sluicemq-admin:0.1.0 .
 ARG PYTHON=python:3.12.12-slim-bookworm
 
@@ -25,9 +25,9 @@ FROM ${PYTHON}
 COPY --from=build /opt/sluicemq /opt/sluicemq
 ENV PATH=/opt/sluicemq/bin:$PATH \
     PYTHONUNBUFFERED=1 \
-    # It speaks plain HTTP: let nothing but a proxy with TLS reach it.
+    # Plain HTTP: expose it only through a TLS proxy.
     SLUICEMQ_ADMIN_LISTEN=0.0.0.0:8083 \
-    # Metrics and health, which tell anybody who reaches them: publish this port to operators only.
+    # Metrics and health are unauthenticated: publish this port to operators only.
     SLUICEMQ_METRICS_LISTEN=0.0.0.0:9464
 RUN useradd --system --uid 1883 --home-dir /nonexistent --shell /usr/sbin/nologin sluicemq
 USER 1883

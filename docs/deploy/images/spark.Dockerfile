@@ -1,6 +1,6 @@
 # The image of the router and of the sinks: drivers, and on Kubernetes their executors. From the root of the clone:
 #   docker build -f docs/deploy/images/spark.Dockerfile -t sluicemq-spark:0.1.0 .
-# With --build-arg DELTA=delta it also has the jars of Delta Lake, for archives that are its tables.
+# --build-arg DELTA=delta adds the Delta Lake jars.
 ARG PYTHON=python:3.12.12-slim-bookworm
 ARG SPARK=apache/spark:4.2.0
 
@@ -35,9 +35,9 @@ RUN pip wheel --no-cache-dir --no-deps --wheel-dir /dist . \
 
 FROM java
 COPY --from=build /opt/sluicemq /opt/sluicemq
-# Spark's own start of executors on Kubernetes.
+# Spark's entry point for executors on Kubernetes.
 COPY --from=spark /opt/entrypoint.sh /opt/entrypoint.sh
-# By any architecture's name: what Debian calls its Java differs.
+# Debian's Java path depends on the architecture.
 RUN ln -s "$(dirname "$(dirname "$(readlink -f /usr/bin/java)")")" /opt/java \
     && useradd --uid 185 --create-home spark \
     && install --directory --owner=185 /checkpoint /archive
@@ -47,7 +47,7 @@ ENV PATH=/opt/sluicemq/bin:/opt/sluicemq/spark/bin:$PATH \
     PYSPARK_PYTHON=/opt/sluicemq/bin/python \
     PYTHONSAFEPATH=1 \
     PYTHONUNBUFFERED=1 \
-    # Metrics and health of drivers, which tell anybody who reaches them: publish this port to operators only.
+    # Metrics and health are unauthenticated: publish this port to operators only.
     SLUICEMQ_METRICS_LISTEN=0.0.0.0:9464
 USER 185
 WORKDIR /home/spark

@@ -1,5 +1,5 @@
-# The administration. Any number of it may run; it keeps nothing but in the database of identity.
-# It speaks plain HTTP within the cluster: an Ingress with TLS, or `kubectl port-forward service/admin 8083`, leads to it.
+# The admin server. Its durable state is in the identity database, so several can run.
+# It serves plain HTTP: use an Ingress with TLS, or `kubectl port-forward service/admin 8083`.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

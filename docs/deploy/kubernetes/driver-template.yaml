@@ -1,4 +1,4 @@
-# For spark-submit in cluster mode (docs/deploy.md): what the router's driver pod has besides what Spark gives it.
+# The pod template of the router's driver in cluster mode (docs/deploy.md).
 apiVersion: v1
 kind: Pod
 metadata:

@@ -7,9 +7,9 @@ metadata:
 spec:
   serviceName: gateways
   replicas: 2
-  # They need not wait for one another when all start; an update replaces one after the other all the same.
+  # Pods start in parallel. Updates still go one by one.
   podManagementPolicy: Parallel
-  # What listens for a moment only is not taken for ready: an update would go on to the next one.
+  # Keeps an update from continuing past a pod that crashes right after its start.
   minReadySeconds: 10
   selector:
     matchLabels:
@@ -22,7 +22,7 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "9464"
     spec:
-      # A gateway that is told to stop ends its connections in order, which takes seconds with many of them.
+      # Closing many connections gracefully takes seconds.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:
@@ -58,7 +58,7 @@ spec:
                 secretKeyRef:
                   name: sluicemq
                   key: identity
-            # Without it everybody would be let in. `sluicemq credentials` makes them: docs/identity.md.
+            # Without this, every client is accepted. Add credentials with `sluicemq credentials` (docs/identity.md).
             - name: SLUICEMQ_AUTH_PROVIDERS
               value: basic
             - name: SLUICEMQ_METRICS_LISTEN
@@ -86,7 +86,7 @@ spec:
               containerPort: 8085
             - name: metrics
               containerPort: 9464
-          # It listens when it has read the logs that it needs, which takes as long as they are.
+          # Startup time grows with the compacted topics.
           startupProbe:
             httpGet: &takes-messages
               # The excluded checks affect the whole cluster: taking this gateway out of the Service would not help.
@@ -99,7 +99,7 @@ spec:
             httpGet: *takes-messages
             periodSeconds: 5
             timeoutSeconds: 5
-          # What cannot go on ends itself; this is for one whose event loop stands still.
+          # Detects a hung event loop. On other fatal errors the gateway exits.
           livenessProbe:
             httpGet:
               path: /health/live
@@ -129,7 +129,7 @@ spec:
         - name: kafka
           secret:
             secretName: kafka
-        # A secret of the type kubernetes.io/tls, as cert-manager makes and renews it. What changes here, gateways take up.
+        # A kubernetes.io/tls Secret, for example from cert-manager. Gateways reload it when it changes.
         - name: certificates
           secret:
             secretName: mqtt-certificate
@@ -154,12 +154,12 @@ metadata:
   namespace: sluicemq
 spec:
   type: LoadBalancer
-  # Gateways see who their clients are, and connections are not moved about between hosts.
+  # Preserves client addresses and avoids a hop between hosts.
   externalTrafficPolicy: Local
   selector:
     app: gateway
   ports:
-    # Not 1883: what is not encrypted stays within the cluster, where gateways.sluicemq.svc:1883 reaches it.
+    # Plain MQTT stays inside the cluster, at gateways.sluicemq.svc:1883.
     - name: mqtts
       port: 8883
       targetPort: mqtts

@@ -1,6 +1,6 @@
-# The whole system but Kafka, Redis or Valkey, and PostgreSQL, which you have or run by their operators:
+# Everything except Kafka, Redis or Valkey, and PostgreSQL:
 #   kubectl apply --kustomize docs/deploy/kubernetes
-# A kustomization of your own that names this one as a resource changes addresses, images and replicas without touching it.
+# Use it as the base of an overlay to change addresses, images and replicas.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: sluicemq

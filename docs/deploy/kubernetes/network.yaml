@@ -1,4 +1,4 @@
-# Who may reach whom. Nobody reaches a pod unless a rule below says so; it needs a network plug-in that enforces policies.
+# Ingress is denied unless a rule below allows it. The network plug-in must enforce policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -8,8 +8,8 @@ spec:
   podSelector: {}
   policyTypes: [Ingress]
 ---
-# Clients, from anywhere over TLS; without it from within the cluster. Gateways themselves, which face the world, reach
-# names, Kafka and the stores alone: add your token issuer or HTTP service if you have one.
+# Gateways accept TLS from anywhere, and plain MQTT from the cluster. Their egress is limited to DNS, Kafka and
+# the stores: add your token issuer or HTTP authentication service.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -57,7 +57,7 @@ spec:
             matchLabels:
               app: router
 ---
-# People, through what terminates TLS for them: let the namespace of your Ingress have this label.
+# The admin server: give your Ingress controller's namespace this label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -76,7 +76,7 @@ spec:
       ports:
         - port: http
 ---
-# Prometheus: let its namespace have this label.
+# Metrics: give Prometheus' namespace this label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -30,7 +30,7 @@ roleRef:
   kind: Role
   name: router
 ---
-# What executors have besides what Spark gives them.
+# The executors' pod template.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -126,7 +126,7 @@ spec:
             - --deploy-mode=client
             - --conf=spark.kubernetes.namespace=sluicemq
             - --conf=spark.kubernetes.container.image=sluicemq-spark:0.1.0
-            # Executors belong to this pod and go with it.
+            # This pod owns its executors, so they are deleted with it.
             - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
             - --conf=spark.kubernetes.executor.podNamePrefix=$(POD_NAME)
             - --conf=spark.kubernetes.executor.podTemplateFile=/templates/executor.yaml
@@ -134,7 +134,7 @@ spec:
             - --conf=spark.driver.host=$(POD_NAME).router.sluicemq.svc
             - --conf=spark.driver.port=7078
             - --conf=spark.driver.blockManager.port=7079
-            # 2 x 6 task slots: two for each of four partitions, and four for readers of the table. A slot is no core.
+            # 2 x 6 task slots (threads, not cores): two for each of four partitions, and four to read the table.
             - --conf=spark.executor.instances=2
             - --conf=spark.executor.cores=6
             - --conf=spark.kubernetes.executor.request.cores=1
@@ -160,7 +160,7 @@ spec:
               containerPort: 7079
             - name: metrics
               containerPort: 9464
-          # What cannot go on ends itself, and what waits for Kafka is to wait.
+          # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live

@@ -1,10 +1,10 @@
-# What all parts share. Change the addresses, and give the secrets to the cluster your own way rather than in a file.
+# Shared settings. Change the addresses, and supply the secrets from your secret manager rather than this file.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: sluicemq
   labels:
-    # Containers as below need no more than this allows.
+    # All containers meet this standard.
     pod-security.kubernetes.io/enforce: restricted
 ---
 apiVersion: v1
@@ -34,13 +34,13 @@ metadata:
   namespace: sluicemq
 type: Opaque
 stringData:
-  # Each has a password in it: signs such as @ : / are written %40 %3A %2F.
+  # Percent-encode the passwords in these URLs: @ : / become %40 %3A %2F.
   store: redis://:change-me@redis:6379/0
   identity: postgresql://sluicemq:change-me@postgres:5432/identity
   messages: postgresql://sluicemq:change-me@postgres:5432/messages
   statistics: postgresql://sluicemq:change-me@postgres:5432/statistics
 ---
-# Makes the Kafka topics that are missing, and fails where one is not as it must be. Run it at each upgrade, before the rest.
+# Creates missing Kafka topics, and fails if one has wrong settings. Run it first at each upgrade.
 apiVersion: batch/v1
 kind: Job
 metadata:

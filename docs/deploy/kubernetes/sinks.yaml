@@ -1,6 +1,5 @@
-# The sinks: each a small driver without executors. Their place is in their store, so none needs a volume for it, and two of
-# one at a time, as while it is replaced, store nothing twice. What you do not want, leave out: the first serves persistent
-# sessions, the others keep histories (docs/sinks.md).
+# Each sink is a driver without executors. Offsets are stored with the data, so there is no checkpoint volume, and
+# an overlap stores nothing twice. The first serves persistent sessions; the others are optional (docs/sinks.md).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -48,7 +47,7 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
-          # What cannot go on ends itself, and what waits for Kafka is to wait.
+          # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
@@ -129,7 +128,7 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
-          # What cannot go on ends itself, and what waits for Kafka is to wait.
+          # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
@@ -210,7 +209,7 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
-          # What cannot go on ends itself, and what waits for Kafka is to wait.
+          # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live
@@ -299,7 +298,7 @@ spec:
           ports:
             - name: metrics
               containerPort: 9464
-          # What cannot go on ends itself, and what waits for Kafka is to wait.
+          # Detects a hang. It does not fail during a Kafka outage.
           livenessProbe:
             httpGet:
               path: /health/live

@@ -1,4 +1,4 @@
-# Alerts to begin with; the metrics are described in docs/metrics.md. Limits are for steady operation: change them to yours.
+# Example alerts; adjust the thresholds to your traffic. docs/metrics.md describes the metrics.
 groups:
   - name: sluicemq
     rules:
@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: A gateway's clients connect to another one. Without any router, messages wait in Kafka; without a sink, its store does not move.
+          description: A gateway's clients connect to another one. Without any router, messages wait in Kafka; without a sink, its store falls behind.
       - alert: SluiceMQCheckFails
         expr: sluicemq_health_check_failing == 1
         for: 2m
@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }}: the check {{ $labels.check }} fails"
-          description: "/health/ready there says why, and since when."
+          description: "/health/ready there gives the cause and duration."
       - alert: SluiceMQKafkaTakesNothing
         expr: sluicemq_gateway_kafka_unacknowledged_records > 0 and on (instance) sluicemq_health_check_failing{check="kafka"} == 1
         for: 30s
@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }}: Kafka acknowledges nothing"
-          description: Publishes are not acknowledged to their clients, who keep them. Look at Kafka's brokers.
+          description: Clients get no acknowledgements. Check the Kafka brokers.
       - alert: SluiceMQNoActiveRouter
         expr: absent(sluicemq_router_active == 1)
         for: 1m
@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} messages wait for the router"
-          description: More arrive than the router takes. Give it more task slots, or its machines more of their cores.
+          description: The router cannot keep up. Give it more task slots or CPU.
       - alert: SluiceMQRouterIsSlow
         expr: histogram_quantile(0.9, sum by (le) (rate(sluicemq_gateway_router_probe_latency_seconds_bucket[10m]))) > 1
         for: 10m
@@ -80,7 +80,7 @@ groups:
           severity: warning
         annotations:
           summary: Messages take more than a second through the router
-          description: Nine probes in ten take milliseconds where router and Kafka have processors enough.
+          description: The p90 is normally milliseconds. Check the CPU load of the router and Kafka.
       - alert: SluiceMQTableGrowsOld
         expr: time() - sluicemq_router_generation_start_time_seconds > 3600 and on (instance) sluicemq_router_active == 1
         for: 5m
@@ -88,13 +88,13 @@ groups:
           severity: warning
         annotations:
           summary: The router has not rolled over for an hour
-          description: New subscriptions travel with each message meanwhile, which costs the gateways. The router's log says why it puts the rollover off; too few task slots is what it is most often.
+          description: Pending routes accumulate and slow down publishing. See the router's log; the usual cause is too few task slots.
       - alert: SluiceMQRouterQueriesFail
         expr: increase(sluicemq_router_query_failures_total[15m]) > 3
         labels:
           severity: warning
         annotations:
-          summary: The router's query fails again and again
+          summary: The router's query keeps failing
           description: Its log names the cause.
       - alert: SluiceMQTopicsAreQuarantined
         expr: sluicemq_router_quarantined_topics > 0 and on (instance) sluicemq_router_active == 1
@@ -103,7 +103,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} Kafka topics are missing and get no records"
-          description: The router's log names them. A gateway makes its own when it starts; sluicemq topics create makes the shared ones.
+          description: The router's log names them. A gateway creates its own when it starts; sluicemq topics create creates the shared ones.
       - alert: SluiceMQSinkIsBehind
         expr: sum without (partition) (sluicemq_sink_lag_records) > 100000
         for: 10m
@@ -111,7 +111,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} records behind"
-          description: What is in Kafka for 7 days without having been stored is lost to that sink.
+          description: The sink loses records that it has not stored within Kafka's retention (7 days).
       - alert: SluiceMQDropsMessages
         expr: sum by (instance, reason) (rate(sluicemq_gateway_deliveries_dropped_total[5m])) > 10
         for: 5m
@@ -119,34 +119,34 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} drops {{ $value }} messages a second ({{ $labels.reason }})"
-          description: Clients do not take what they subscribe to, or their rates are lower than what comes.
+          description: Subscribers read too slowly, or their rate limits are too low.
       - alert: SluiceMQPoisonRecords
         expr: increase(sluicemq_gateway_routed_records_dropped_total{reason="poison"}[15m]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} found records that are not of the documented form"
-          description: Something else than SluiceMQ writes to its Kafka topics. The gateway's log has their places.
+          summary: "{{ $labels.instance }} found invalid records"
+          description: Another producer writes to SluiceMQ's Kafka topics. The gateway logs the offsets.
       - alert: SluiceMQGatewayIsBusy
         expr: max_over_time(sluicemq_gateway_event_loop_delay_seconds[5m]) > 1
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is late by {{ $value }} s"
-          description: One gateway takes one core. Add gateways.
+          summary: "{{ $labels.instance }}: the event loop lags by {{ $value }} s"
+          description: A gateway can use only one core. Add gateways.
       - alert: SluiceMQClientsAreRefused
         expr: sum by (instance) (rate(sluicemq_gateway_clients_unauthorized_total[5m])) > 5
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} turns {{ $value }} clients a second away"
-          description: sluicemq unauthorized lists who, and why.
+          summary: "{{ $labels.instance }} rejects {{ $value }} clients per second"
+          description: sluicemq unauthorized list shows the clients and reasons.
       - alert: SluiceMQLoginsAreGuessed
         expr: sum by (instance) (increase(sluicemq_admin_logins_refused_total[15m])) > 30
         labels:
           severity: warning
         annotations:
-          summary: Somebody guesses passwords of the administration
-          description: Attempts are bounded by name and by address; look where they come from.
+          summary: Many failed logins to the admin server
+          description: Attempts are limited by user name and address. Check their origin.
