@@ -11,7 +11,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check audit format test test-system conformance screenshots demo bench chaos up cluster notebooks clean
+.PHONY: help venv check audit format test test-system docs conformance screenshots demo bench chaos up cluster notebooks clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -39,6 +39,9 @@ test: $(INSTALLED) $(JARS) ## Unit, property and Spark tests, and live tests on 
 
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, notebook and packaging tests
 	$(BIN)/python -m pytest -n $(SYSTEM_WORKERS) -m system $(PYTEST_ARGS)
+
+docs: $(INSTALLED) ## Regenerate the settings and CLI references
+	$(BIN)/python -m tools.reference
 
 conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement and its tests
 	$(BIN)/python -m pytest tests/conformance --write-conformance

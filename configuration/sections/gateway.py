@@ -18,7 +18,7 @@ class EdgeSection(Section):
     role: Literal["combined", "edge"] = "combined"
     """`combined` runs a coordinator in the same process; `edge` only terminates MQTT."""
     lease: Annotated[float, Field(ge=1, le=86_400), Env("SLUICEMQ_LEASE_SEC")] = 60.0
-    """Seconds that an edge may be unreachable before its clients count as disconnected."""
+    """Seconds that an edge may be unreachable before its clients count as disconnected; 1 to 86400."""
     spool: OptionalPath = None
     """Directory in which an edge stores publishes, so that it keeps accepting them while Kafka is unreachable."""
     spool_max_bytes: Annotated[int, Field(ge=65_536)] = 1 << 30

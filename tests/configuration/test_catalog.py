@@ -19,10 +19,6 @@ def test_every_variable_in_the_source_is_declared():
     assert used <= {*SETTINGS, *OTHER_VARIABLES}
 
 
-def test_every_setting_is_in_the_reference():
-    assert SETTINGS.keys() <= set(re.findall(r"\w+", (ROOT / "docs/configuration.md").read_text()))
-
-
 def test_spark_workers_do_not_load_pydantic():
     code = "import sys, configuration.arguments, kafkaio.topics; sys.exit('pydantic' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0

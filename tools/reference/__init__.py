@@ -1,0 +1,1 @@
+"""Generates the settings and command-line references in docs/ (`make docs`)."""
