@@ -107,7 +107,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "--trigger",
         choices=("realtime", "microbatch", "available-now"),
         default="realtime",
-        help="realtime: lowest latency; microbatch: less CPU; available-now: route the backlog and exit",
+        help="realtime: lowest latency; microbatch: a fallback; available-now: route the backlog and exit",
     )
     parser.add_argument(
         "--batch-seconds",
