@@ -71,12 +71,11 @@ def _sqlite(url: URL) -> Engine:
 def _restrict_to_owner(path: Path) -> None:
     """Create the file with owner-only permissions, or restrict an existing file that we own."""
     try:
-        file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _OWNER_ONLY)
-        try:
-            status = os.fstat(file)
-            if status.st_mode & 0o077 and status.st_uid == os.geteuid():
-                os.fchmod(file, _OWNER_ONLY)
-        finally:
-            os.close(file)
+        # Never open a usable file: closing any descriptor releases all of this process's SQLite locks on it.
+        if not (path.is_file() and os.access(path, os.R_OK | os.W_OK)):
+            os.close(os.open(path, os.O_RDWR | os.O_CREAT, _OWNER_ONLY))
+        status = path.stat()
+        if status.st_mode & 0o077 and status.st_uid == os.geteuid():
+            path.chmod(_OWNER_ONLY)
     except OSError as error:
         raise DatabaseUrlError(f"the database file {path} cannot be opened: {error.strerror}") from error

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import sqlite3
+import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -105,6 +107,18 @@ def test_an_older_file_becomes_the_owners(tmp_path: Path, open_it: Callable[[str
     path.chmod(0o644)
     open_it(f"sqlite:///{path}")
     assert path.stat().st_mode & 0o777 == 0o600
+
+
+def test_opening_again_keeps_the_file_locks(tmp_path, open_it):
+    path = tmp_path / "identity.db"
+    for _ in range(2):
+        open_it(f"sqlite:///{path}")
+    # On closing, a connection that finds no other's lock deletes the WAL.
+    script = (
+        "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); c.execute('PRAGMA schema_version'); c.close()"
+    )
+    subprocess.run([sys.executable, "-c", script, path], check=True)
+    assert (tmp_path / "identity.db-wal").exists()
 
 
 def test_opening_again_keeps_everything(tmp_path: Path, open_it: Callable[[str], Database]) -> None:
