@@ -9,6 +9,8 @@ _DROPPED = (
     "dropped_publishes",
     "refused_publishes",
     "forbidden_publishes",
+    "unauthorized_publishes",
+    "delayed_refused",
     "publishes_over_rate",
     "dropped_slow",
     "dropped_over_rate",
