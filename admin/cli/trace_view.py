@@ -16,10 +16,12 @@ from telemetry.escaping import printable
 
 MAX_MESSAGES = 12
 """Messages shown at a time, newest last."""
+MAX_KEPT = 10_000
+"""Messages kept in memory. A late step of an evicted message is shown as a new message."""
 _STYLES = {"acknowledged": "green", "dropped": "red", "refused": "red", "queued": "yellow"}
 
 
-@dataclass
+@dataclass(eq=False)
 class TracedMessage:
     """The steps of one message."""
 
@@ -50,6 +52,7 @@ class TraceView:
         self.messages: list[TracedMessage] = []
         self.left_out = 0
         """Steps that gateways omitted because of their rate limit."""
+        self._evicted = 0
         self._by_publish: dict[str, TracedMessage] = {}
         self._by_position: dict[str, TracedMessage] = {}
 
@@ -72,13 +75,21 @@ class TraceView:
         if position:
             self._by_position[position] = message
         message.steps.append(step)
+        if len(self.messages) > MAX_KEPT:
+            self._unindex(self.messages.pop(0))
+            self._evicted += 1
         return message
+
+    def _unindex(self, message: TracedMessage) -> None:
+        for step in message.steps:
+            self._by_publish.pop(step.get("publish", ""), None)
+            self._by_position.pop(step.get("message", ""), None)
 
     def render(self, heading: str) -> Group:
         """The newest messages, each with its steps."""
         shown = [tree_of(message) for message in self.messages[-MAX_MESSAGES:]]
         lines: list[Text | Tree] = [Text(printable(heading), style="bold"), *shown]
-        if hidden := len(self.messages) - len(shown):
+        if hidden := self._evicted + len(self.messages) - len(shown):
             lines.insert(1, Text(f"… {hidden} earlier messages", style="dim"))
         if self.left_out:
             lines.append(Text(f"{self.left_out} steps were omitted: too many per second", style="yellow"))

@@ -21,7 +21,7 @@ from contracts.publish_record import PublishRecord
 from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
-from contracts.topics import canonical_filter, validate_filter
+from contracts.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
 from kafkaio import Kafka
 from stores.port import Store
 
@@ -107,7 +107,7 @@ class AdministeredClients:
         if reason >= _FAILED:
             why = _REFUSALS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
             raise ConflictError(f"cannot subscribe client {client_id!r} to {filter!r}: {why}")
-        shown = filter.removeprefix("$exclusive/")  # the log stores it without the prefix
+        shown = filter.removeprefix(EXCLUSIVE_PREFIX)  # the log stores it without the prefix
 
         def is_visible() -> bool:
             record = self.view.subscriptions.get(client_id, shown)
@@ -133,10 +133,13 @@ class AdministeredClients:
         answer = self._send(client_id, CHANGE, (), (filter,))
         if answer.reasons == (_NO_SUBSCRIPTION,):
             raise NotFoundError(f"client {client_id!r} has no subscription to {filter!r}")
+        # An exclusive claim and its subscription are two records, which can arrive in either order.
+        removed = {filter, filter.removeprefix(EXCLUSIVE_PREFIX)}
         self._await(
-            lambda: self.view.subscriptions.get(client_id, filter) is None, until,
+            lambda: all(self.view.subscriptions.get(client_id, one) is None for one in removed),
+            until,
             "the subscription was removed but is still visible",
-        )  # fmt: skip
+        )
 
     def delete_retained(self, topic: str) -> None:
         """Delete a topic's retained message by publishing an empty one.

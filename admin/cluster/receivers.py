@@ -95,6 +95,8 @@ class RouteTest:
     qos: int
     total: int = 0
     """The number of receiving clients and groups."""
+    total_groups: int = 0
+    """How many of them are share groups."""
     is_cut: bool = False
     """Whether a list is truncated."""
     receivers: list[Receiver] = field(default_factory=list)
@@ -148,6 +150,7 @@ def route_test(
         found.groups.append(ShareGroup(group, filter, kafka_topic, strategy, members[:most]))
     # A client with several filters that match gets one message.
     found.total = len(clients) + len(groups)
+    found.total_groups = len(groups)
     lengths = [len(found.receivers), len(found.groups), len(found.left_out), *map(len, groups.values())]
     found.is_cut = max(lengths) > most
     for listed in (found.receivers, found.groups, found.left_out):

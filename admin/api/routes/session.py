@@ -8,6 +8,7 @@ from typing import Annotated
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field, SecretStr
 
+from admin.api.attempts import address_of
 from admin.api.caller import COOKIE, AppServices, Viewer, csrf_token
 from admin.api.problems import ProblemError
 from identity.logins import Login
@@ -46,14 +47,8 @@ class FirstRun(BaseModel):
 @router.post("")
 def log_in(given: LoginRequest, request: Request, response: Response, services: AppServices) -> SessionModel:
     """Log in and set the session cookie."""
-    address = request.client.host if request.client else ""
-    wait = services.attempts.seconds_to_wait(given.name, address)
-    if wait:
-        raise ProblemError(
-            HTTPStatus.TOO_MANY_REQUESTS,
-            f"too many failed logins: try again in {wait} s",
-            {"Retry-After": str(wait)},
-        )
+    address = address_of(request)
+    services.attempts.check(given.name, address)
     user = services.users.authenticate(given.name, given.password.get_secret_value())
     if user is None:
         services.attempts.note_failure(given.name, address)

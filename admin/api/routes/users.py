@@ -5,9 +5,10 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import Annotated
 
-from fastapi import APIRouter
+from fastapi import APIRouter, Request
 from pydantic import BaseModel, Field, SecretStr
 
+from admin.api.attempts import address_of
 from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
@@ -117,15 +118,16 @@ def remove_user(name: PathName, _: Administrator, services: AppServices) -> None
 
 
 @router.put("/password", status_code=HTTPStatus.NO_CONTENT)
-def change_own_password(given: PasswordChange, caller: Viewer, services: AppServices) -> None:
+def change_own_password(
+    given: PasswordChange, request: Request, caller: Viewer, services: AppServices
+) -> None:
     """Change your own password and log out everywhere."""
     if caller.login.name is not None:
         raise ProblemError(HTTPStatus.FORBIDDEN, "a token cannot change its user's password: log in")
-    wait = services.attempts.seconds_to_wait(caller.user, "")
-    if wait:
-        raise ProblemError(HTTPStatus.TOO_MANY_REQUESTS, f"too many failed logins: try again in {wait} s")
+    address = address_of(request)
+    services.attempts.check(caller.user, address)
     if services.users.authenticate(caller.user, given.old.get_secret_value()) is None:
-        services.attempts.note_failure(caller.user, "")
+        services.attempts.note_failure(caller.user, address)
         raise ProblemError(HTTPStatus.FORBIDDEN, "the old password is wrong")
     services.users.set_password(caller.user, given.new.get_secret_value())
 

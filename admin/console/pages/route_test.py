@@ -58,25 +58,26 @@ async def route_test(view: View) -> None:
 
 
 async def _show(view: View, found: dict[str, Any]) -> None:
-    groups = found["groups"]
     if not found["total"]:
         notice(f"No subscriber would receive a message on {found['topic']}.", "warn")
     else:
-        clients = found["total"] - len(groups)
-        items = [counted(clients, "client")] if clients else []
-        items += [counted(len(groups), "share group")] if groups else []
-        notice(
-            f"{listed(items)} would receive it{' (list truncated)' if found['is_cut'] else ''}.",
-            "good",
-        )
+        notice(_summary(found), "good")
     if found["receivers"]:
         await _receivers(view, found["receivers"])
-    for group in groups:
+    for group in found["groups"]:
         heading(2, f"Share group {group['group']} of {group['filter']}")
         ui.label(f"One member receives it, chosen by {group['strategy'].replace('_', ' ')}.").classes("soft")
         await _receivers(view, group["members"])
     for one in found["left_out"]:
         notice(f"{one['client_id']} ({one['filter']}) is excluded: {_WHY.get(one['why'], one['why'])}.")
+
+
+def _summary(found: dict[str, Any]) -> str:
+    groups = found["total_groups"]
+    clients = found["total"] - groups
+    items = [counted(clients, "client")] if clients else []
+    items += [counted(groups, "share group")] if groups else []
+    return f"{listed(items)} would receive it{' (list truncated)' if found['is_cut'] else ''}."
 
 
 async def _receivers(view: View, receivers: list[Row]) -> None:

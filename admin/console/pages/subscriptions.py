@@ -48,4 +48,5 @@ async def subscriptions(view: View) -> None:
 
 
 def _delivered(row: Row) -> Cell:
-    return Cell(_KINDS[row["kind"]], note=None if row["is_online"] else "the client is offline")
+    kind: str = row["kind"]
+    return Cell(_KINDS.get(kind, kind), note=None if row["is_online"] else "the client is offline")

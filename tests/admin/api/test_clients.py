@@ -258,3 +258,17 @@ def test_the_view_counts(admin: TestClient, some: PlayedCluster) -> None:
     shown = admin.get("/view").json()
     assert (shown["sessions"], shown["connected"], shown["subscriptions"]) == (4, 3, 2)
     assert (shown["state"], shown["loaded_in_ms"]) == ("up", 12)
+
+
+def test_an_exclusive_unsubscribe_waits_for_both_records(cluster, monkeypatch):
+    cluster.connect("c")
+    for filter in ("a", "$exclusive/a"):
+        cluster._subscribed("c", "gw1", Subscription(filter, 1))
+    conditions = []
+    monkeypatch.setattr(
+        type(cluster.services), "_await", lambda _, condition, *__: conditions.append(condition)
+    )
+    cluster.services.unsubscribe("c", "$exclusive/a")  # the fake gateway removes only the claim
+    assert not conditions[-1]()
+    cluster._unsubscribed("c", "a")
+    assert conditions[-1]()

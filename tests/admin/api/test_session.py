@@ -5,7 +5,7 @@ from __future__ import annotations
 from fastapi.testclient import TestClient
 
 from admin.api.app import PREFIX, create_app
-from admin.api.attempts import PER_USER
+from admin.api.attempts import PER_ADDRESS, PER_USER
 from admin.api.caller import COOKIE, CSRF_HEADER
 from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
@@ -102,3 +102,17 @@ def test_first_run(nobody: TestClient, services: Services) -> None:
     assert nobody.get("/session/first-run").json() == {"needs_user": True}
     services.users.add("first", PASSWORD)
     assert nobody.get("/session/first-run").json() == {"needs_user": False}
+
+
+def test_password_changes_are_limited_per_address(log_in, monkeypatch):
+    monkeypatch.setattr(PER_ADDRESS, "amount", 1)
+    careless, other = log_in(Role.VIEWER), log_in(Role.OPERATOR)
+    elsewhere = TestClient(
+        other.app, str(other.base_url), cookies=other.cookies, headers=other.headers, client=("127.0.0.2", 1)
+    )
+    change = {"old": PASSWORD, "new": "another-one"}
+    assert careless.put("/password", json=change | {"old": "wrong-password"}).status_code == 403
+    limited = other.put("/password", json=change)
+    assert elsewhere.put("/password", json=change).status_code == 204
+    assert limited.status_code == 429
+    assert 1 <= int(limited.headers["retry-after"]) <= 60

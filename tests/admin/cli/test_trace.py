@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from typing import Any
 
 import pytest
@@ -10,7 +11,7 @@ from typer.testing import CliRunner
 
 from admin.cli.main import app
 from admin.cli.trace import parse_seconds
-from admin.cli.trace_view import MAX_MESSAGES, TraceView
+from admin.cli.trace_view import MAX_KEPT, MAX_MESSAGES, TraceView
 from admin.errors import UsageError
 
 
@@ -107,3 +108,12 @@ def test_times() -> None:
 def test_options_are_validated_before_connecting(arguments: list[str]) -> None:
     result = CliRunner().invoke(app, ["trace", "--kafka", "127.0.0.1:1", *arguments])
     assert isinstance(result.exception, UsageError)
+
+
+def test_old_messages_are_evicted_but_counted():
+    view = TraceView()
+    first = weakref.ref([view.take(WAY[number]) for number in (2, 0, 1)][-1])
+    for number in range(MAX_KEPT):
+        view.take(step("sent", 2_000.0, publish=f"gw2-{number}", message=f"0:{number}"))
+    assert first() is None
+    assert f"{MAX_KEPT + 1 - MAX_MESSAGES} earlier messages" in shown(view)
