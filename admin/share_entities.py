@@ -93,7 +93,7 @@ def entity_topic(
 
 
 @dataclass(frozen=True)
-class Mended:
+class Reconciliation:
     """The result of reconciling Kafka and the database."""
 
     made: list[str]
@@ -145,7 +145,7 @@ class ShareEntities:
         self._store(filter, present.partitions)
         return present
 
-    def mend(self) -> Mended:
+    def reconcile(self) -> Reconciliation:
         """Reconcile Kafka and the database without deleting anything."""
         differing = [one for one in self.list() if one.difference]
         made = [one for one in differing if one.in_kafka is None and one.filter is not None]
@@ -153,7 +153,7 @@ class ShareEntities:
         stored = [one for one in differing if one.filter is not None and one.in_database != one.partitions]
         for one in stored:
             self._store(one.filter or "", one.partitions)
-        return Mended(
+        return Reconciliation(
             [one.filter or "" for one in made],
             [one.filter or "" for one in stored],
             [one.topic for one in differing if one.filter is None],
@@ -199,10 +199,10 @@ class ShareEntities:
         """Delete a filter from the database; return whether it existed."""
         if self.stored is None:
             return False
-        from identity.errors import NotThereError
+        from identity.errors import EntryNotFoundError
 
         try:
             self.stored.remove(filter)
-        except NotThereError:
+        except EntryNotFoundError:
             return False
         return True

@@ -9,7 +9,7 @@ from sqlalchemy import delete, insert, select
 from identity.block_list import Block, Subject
 from identity.credentials_row import key_of
 from identity.database import BATCH_ROWS, Database, Group
-from identity.errors import NotThereError
+from identity.errors import EntryNotFoundError
 from identity.models import BlockedRow
 
 
@@ -63,12 +63,12 @@ class BlockedClients:
 
         Raises:
             InvalidError: The value is invalid.
-            NotThereError: The entry does not exist.
+            EntryNotFoundError: The entry does not exist.
         """
         with self._database.changing(Group.BLOCKED) as (session, _):
             gone = delete(BlockedRow).where(BlockedRow.entry_key == _key(block.checked()))
             if not session.scalars(gone.returning(BlockedRow.value)).all():
-                raise NotThereError(
+                raise EntryNotFoundError(
                     f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}: "
                     "see `sluicemq blocked list`"
                 )

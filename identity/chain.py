@@ -3,7 +3,7 @@
 A client that every provider skips is rejected. With no providers, every client is an unrestricted DEVICE. The chain
 fails closed: an exception in a provider rejects the client.
 
-An MQTT 5.0 CONNECT with an authentication method goes only to that method's provider; see `converse`.
+An MQTT 5.0 CONNECT with an authentication method goes only to that method's provider; see `new_conversation`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,9 @@ class ConversingProvider(Provider, Protocol):
         """The supported authentication methods."""
         ...
 
-    def converse(self, method: str, attempt: ConnectAttempt, username: str | None = None) -> Conversation:
+    def new_conversation(
+        self, method: str, attempt: ConnectAttempt, username: str | None = None
+    ) -> Conversation:
         """Start an enhanced authentication exchange.
 
         Args:
@@ -92,14 +94,14 @@ class Chain:
                 return answer
         return Failure("; ".join(skipped))
 
-    def converse(
+    def new_conversation(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> Conversation | None:
         """Start an exchange (see `ConversingProvider`); None if the method is unsupported (reason code 0x8C)."""
         provider = self._by_method.get(method)
         if provider is None:
             return None
-        return GuardedConversation(provider.name, provider.converse(method, attempt, username))
+        return GuardedConversation(provider.name, provider.new_conversation(method, attempt, username))
 
     async def close(self) -> None:
         """Close all providers."""

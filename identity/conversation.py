@@ -17,7 +17,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Challenge:
-    """Send this in AUTH with reason code 0x18 (continue), and pass the response to `go_on`."""
+    """Send this in AUTH with reason code 0x18 (continue), and pass the response to `respond`."""
 
     data: bytes = field(repr=False)
     """The Authentication Data."""
@@ -39,7 +39,7 @@ class Conversation(Protocol):
         """Process the Authentication Data of CONNECT, or of an AUTH that requests re-authentication."""
         ...
 
-    async def go_on(self, data: bytes | None) -> Challenge | Proven | Failure:
+    async def respond(self, data: bytes | None) -> Challenge | Proven | Failure:
         """Process the Authentication Data of the AUTH that responds to a challenge."""
         ...
 
@@ -60,12 +60,12 @@ class GuardedConversation:
             else await self._step(self._conversation.start, data)
         )
 
-    async def go_on(self, data: bytes | None) -> Challenge | Proven | Failure:
-        """As `Conversation.go_on`."""
+    async def respond(self, data: bytes | None) -> Challenge | Proven | Failure:
+        """As `Conversation.respond`."""
         return (
             self._internal_error()
             if self._conversation is None
-            else await self._step(self._conversation.go_on, data)
+            else await self._step(self._conversation.respond, data)
         )
 
     async def _step(

@@ -60,7 +60,7 @@ def import_credentials(
 
     Raises:
         InvalidError: A line is invalid. The message has its number and no password.
-        AlreadyThereError: A row conflicts with other credentials or a concurrent change.
+        EntryExistsError: A row conflicts with other credentials or a concurrent change.
     """
     if _MOSQUITTO_ENTRY.match(text):
         raise InvalidError("this is a Mosquitto password file: use `sluicemq credentials import-mosquitto`")

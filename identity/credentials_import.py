@@ -8,7 +8,7 @@ from dataclasses import replace
 from identity.answers import Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, check_credentials
 from identity.credentials_row import lookup_key
-from identity.errors import AlreadyThereError, InvalidError
+from identity.errors import EntryExistsError, InvalidError
 from identity.import_report import ImportReport, widened_credentials
 from identity.passwords import hash_password, scram_verifiers
 from identity.rules import Action, patterns_of, syntax_warnings
@@ -41,7 +41,7 @@ class CredentialsImport:
 
         Raises:
             InvalidError: It is invalid or repeats a name.
-            AlreadyThereError: Other credentials are for the same client.
+            EntryExistsError: Other credentials are for the same client.
         """
         name, before = credentials.name, self.stored.get(credentials.name)
         if self._lines.setdefault(name, line) != line:
@@ -65,7 +65,7 @@ class CredentialsImport:
         """Store all entries in one transaction, unless this is a dry run.
 
         Raises:
-            AlreadyThereError: Somebody changed one of these credentials during the import.
+            EntryExistsError: Somebody changed one of these credentials during the import.
         """
         new = [one for one in self._entries.values() if one.name not in self.stored]
         self.report.added, self.report.replaced = len(new), len(self._entries) - len(new)
@@ -104,7 +104,7 @@ class CredentialsImport:
             del self._owners[lookup_key(before)]
         owner = self._owners.setdefault(lookup_key(after), after.name)
         if owner != after.name:
-            raise AlreadyThereError(
+            raise EntryExistsError(
                 f"{after.name!r} and {owner!r} are for the same client: remove one of them"
             )
 

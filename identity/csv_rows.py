@@ -11,7 +11,7 @@ from itertools import islice, zip_longest
 from typing import NamedTuple, TypeVar
 
 from contracts.text_files import MIB
-from identity.errors import AlreadyThereError, InvalidError, NotThereError
+from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 
 MAX_IMPORT_BYTES = 16 * MIB
 MAX_IMPORT_ROWS = 100_000
@@ -88,7 +88,7 @@ def at_line(number: int) -> Iterator[None]:
     """Add a line number to errors about a file's content."""
     try:
         yield
-    except (InvalidError, AlreadyThereError, NotThereError) as error:
+    except (InvalidError, EntryExistsError, EntryNotFoundError) as error:
         raise type(error)(f"line {number}: {error}") from None
 
 

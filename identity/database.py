@@ -48,7 +48,7 @@ class Database:
 
     def revisions(self) -> dict[Group, int]:
         """The revision of each group; cheap enough to poll every second."""
-        with self.asking() as connection:
+        with self.read_connection() as connection:
             rows = connection.execute(_REVISIONS).all()
         known = {row.table_group: row.revision for row in rows}
         return {group: known[group] for group in Group}
@@ -72,7 +72,7 @@ class Database:
             yield session
 
     @contextmanager
-    def asking(self) -> Iterator[Connection]:
+    def read_connection(self) -> Iterator[Connection]:
         """Like `reading`, for prebuilt statements, which a `Session` would only slow down.
 
         Raises:

@@ -4,8 +4,8 @@ IdentityError
 ├── DatabaseUrlError (also a ValueError)   the URL is invalid or unsupported
 ├── DatabaseUnavailableError               the database is unreachable or rejected the request
 ├── InvalidError (also a ValueError)       invalid input, such as a pattern, name or address
-├── AlreadyThereError                      an entry with that name, or for that client, exists
-├── NotThereError                          the entry does not exist
+├── EntryExistsError                       an entry with that name, or for that client, exists
+├── EntryNotFoundError                     the entry does not exist
 └── LastAdministratorError                 the change would leave no administrator
 
 Messages never contain a password, including a URL's, or a hash.
@@ -35,11 +35,11 @@ class InvalidError(IdentityError, ValueError):
     """The input is invalid; the message says what to change."""
 
 
-class AlreadyThereError(IdentityError):
+class EntryExistsError(IdentityError):
     """A conflicting entry exists."""
 
 
-class NotThereError(IdentityError):
+class EntryNotFoundError(IdentityError):
     """The entry does not exist."""
 
 

@@ -14,7 +14,7 @@ from sqlalchemy import delete, select
 
 from identity.credentials import check_name
 from identity.database import Database
-from identity.errors import AlreadyThereError, NotThereError
+from identity.errors import EntryExistsError, EntryNotFoundError
 from identity.models import LoginRow, UserRow
 from identity.roles import Role
 
@@ -53,8 +53,8 @@ class Logins:
             name: The name of an API token, unique per user.
 
         Raises:
-            NotThereError: The user does not exist.
-            AlreadyThereError: The user has a token with that name.
+            EntryNotFoundError: The user does not exist.
+            EntryExistsError: The user has a token with that name.
             InvalidError: The name is invalid.
         """
         if name is not None:
@@ -64,7 +64,7 @@ class Logins:
         with self._database.writing() as session:
             user_id = session.scalars(select(UserRow.id).filter_by(name=user)).one_or_none()
             if user_id is None:
-                raise NotThereError(f"there is no user {user!r}")
+                raise EntryNotFoundError(f"there is no user {user!r}")
             session.execute(delete(LoginRow).where(LoginRow.expires_at <= now))
             if (
                 name is not None
@@ -72,7 +72,7 @@ class Logins:
                     select(LoginRow.token_key).filter_by(user_id=user_id, name=name)
                 ).one_or_none()
             ):
-                raise AlreadyThereError(
+                raise EntryExistsError(
                     f"the token {name!r} already exists: remove it, or choose another name"
                 )
             expires_at = now + int(seconds * 1000)
@@ -96,7 +96,7 @@ class Logins:
             .join(UserRow, UserRow.id == LoginRow.user_id)
             .where(LoginRow.token_key == _key(token), LoginRow.expires_at > self._database.now_ms())
         )
-        with self._database.asking() as connection:
+        with self._database.read_connection() as connection:
             row = connection.execute(query).one_or_none()
         if row is None:
             return None
@@ -127,13 +127,13 @@ class Logins:
         """Revoke an API token by name.
 
         Raises:
-            NotThereError: The user has no such token.
+            EntryNotFoundError: The user has no such token.
         """
         owner = select(UserRow.id).where(UserRow.name == user).scalar_subquery()
         gone = delete(LoginRow).where(LoginRow.user_id == owner, LoginRow.name == name)
         with self._database.writing() as session:
             if not session.scalars(gone.returning(LoginRow.token_key)).all():
-                raise NotThereError(f"{user!r} has no token {name!r}")
+                raise EntryNotFoundError(f"{user!r} has no token {name!r}")
 
 
 def _key(token: str) -> str:

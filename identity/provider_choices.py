@@ -14,7 +14,7 @@ from typing import Any, get_args
 from pydantic import SecretStr
 
 from configuration.sections.authentication import ProviderSettings
-from identity.errors import InvalidError, NotThereError
+from identity.errors import EntryNotFoundError, InvalidError
 from identity.settings import PROVIDERS, SETTINGS, CredentialsLookup, settings_of
 
 
@@ -36,10 +36,10 @@ def provider_settings(name: str) -> type[ProviderSettings]:
     """A provider's settings class.
 
     Raises:
-        NotThereError: There is no such provider.
+        EntryNotFoundError: There is no such provider.
     """
     if name not in SETTINGS:
-        raise NotThereError(f"there is no provider {name!r}: use one of {', '.join(PROVIDERS)}")
+        raise EntryNotFoundError(f"there is no provider {name!r}: use one of {', '.join(PROVIDERS)}")
     return SETTINGS[name]
 
 
@@ -58,7 +58,7 @@ def check_settings(name: str, values: Mapping[str, Any]) -> None:
 
     Raises:
         InvalidError: A setting is unknown or is a file path.
-        NotThereError: There is no such provider.
+        EntryNotFoundError: There is no such provider.
     """
     fields, files = provider_settings(name).model_fields, files_of(name)
     for setting in values:

@@ -21,7 +21,7 @@ def import_rules(repository: StoredCredentials, text: str, *, dry_run: bool = Fa
 
     Raises:
         InvalidError: A line is invalid; the message has its number.
-        NotThereError: A line names unknown credentials.
+        EntryNotFoundError: A line names unknown credentials.
     """
     report = ImportReport()
     stored: dict[str, Rules] = {}

@@ -13,7 +13,7 @@ from contracts.errors import TopicError
 from contracts.topics import parse_share, validate_filter
 from identity.credentials_row import key_of
 from identity.database import Database, Group
-from identity.errors import InvalidError, NotThereError
+from identity.errors import EntryNotFoundError, InvalidError
 from identity.models import SharedSubscriptionRow
 
 
@@ -62,12 +62,12 @@ class SharedSubscriptions:
         """Remove a filter's definition.
 
         Raises:
-            NotThereError: It does not exist.
+            EntryNotFoundError: It does not exist.
         """
         with self._database.changing(Group.SHARED_SUBSCRIPTIONS) as (session, _):
             gone = delete(SharedSubscriptionRow).where(SharedSubscriptionRow.filter_key == key_of(filter))
             if not session.scalars(gone.returning(SharedSubscriptionRow.partitions)).all():
-                raise NotThereError(f"there is no shared subscription for {filter!r}")
+                raise EntryNotFoundError(f"there is no shared subscription for {filter!r}")
 
 
 def _check(subscription: SharedSubscription) -> None:

@@ -19,7 +19,7 @@ from identity.credentials import (
 )
 from identity.credentials_row import basic_key, columns, read, scram_key, write
 from identity.database import BATCH_ROWS, Database, Group
-from identity.errors import AlreadyThereError, InvalidError, NotThereError
+from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from identity.models import CredentialsRow, RevisionRow
 
 # Prebuilt and without the ORM: building the statement at each CONNECT would cost more than running it.
@@ -57,7 +57,7 @@ class StoredCredentials:
             basic_key(client_id, None) if client_id else None,
             basic_key(None, username) if username else None,
         ]
-        with self._database.asking() as connection:
+        with self._database.read_connection() as connection:
             rows = connection.execute(_BASIC, {"both": keys[0], "client": keys[1], "user": keys[2]}).all()
         # With no match, the outer join returns one row that has only the revision.
         found = {row.lookup_key: read(row) for row in rows if row.lookup_key is not None}
@@ -102,7 +102,7 @@ class StoredCredentials:
         """Load credentials by name.
 
         Raises:
-            NotThereError: They do not exist.
+            EntryNotFoundError: They do not exist.
         """
         with self._database.reading() as session:
             row = session.scalars(_named(name)).one_or_none()
@@ -115,7 +115,7 @@ class StoredCredentials:
 
         Raises:
             InvalidError: They are invalid.
-            AlreadyThereError: Credentials with this name, or for this client, exist.
+            EntryExistsError: Credentials with this name, or for this client, exist.
         """
         check_credentials(credentials)
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
@@ -129,7 +129,7 @@ class StoredCredentials:
 
         Raises:
             InvalidError: An entry is invalid.
-            AlreadyThereError: An entry's client has credentials under another name.
+            EntryExistsError: An entry's client has credentials under another name.
         """
         ready = list(many)
         for credentials in ready:
@@ -158,9 +158,9 @@ class StoredCredentials:
         """Store validated credentials in bulk, all or none. `expected` is what the caller read earlier, by name.
 
         Raises:
-            AlreadyThereError: A change since then conflicts with them.
+            EntryExistsError: A change since then conflicts with them.
         """
-        conflict = AlreadyThereError("these credentials changed during the import: run it again")
+        conflict = EntryExistsError("these credentials changed during the import: run it again")
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
             revisions = {
                 row.name: row.revision
@@ -180,7 +180,7 @@ class StoredCredentials:
         """Remove credentials by name.
 
         Raises:
-            NotThereError: They do not exist; the revision is unchanged.
+            EntryNotFoundError: They do not exist; the revision is unchanged.
         """
         with self._database.changing(Group.CREDENTIALS) as (session, _):
             gone = delete(CredentialsRow).where(CredentialsRow.name == name).returning(CredentialsRow.id)
@@ -192,7 +192,7 @@ class StoredCredentials:
 
         Raises:
             InvalidError: The new rules are invalid.
-            NotThereError: A name is unknown.
+            EntryNotFoundError: A name is unknown.
         """
         changed: dict[str, Credentials] = {}
         with self._database.changing(Group.CREDENTIALS) as (session, revision):
@@ -240,10 +240,10 @@ def _flush(session: Session, name: str) -> None:
     try:
         session.flush()
     except exc.IntegrityError:
-        raise AlreadyThereError(
+        raise EntryExistsError(
             f"{name!r} cannot be stored: credentials with that name or for the same client already exist"
         ) from None
 
 
-def _not_found(name: str) -> NotThereError:
-    return NotThereError(f"there are no credentials {name!r}: see `sluicemq credentials list`")
+def _not_found(name: str) -> EntryNotFoundError:
+    return EntryNotFoundError(f"there are no credentials {name!r}: see `sluicemq credentials list`")

@@ -10,7 +10,7 @@ from sqlalchemy import delete, select
 from sqlalchemy.orm import Session
 
 from identity.database import Database, Group
-from identity.errors import NotThereError
+from identity.errors import EntryNotFoundError
 from identity.models import AuthenticationRow
 from identity.provider_choices import (
     ProviderChoices,
@@ -57,7 +57,7 @@ class StoredProviders:
 
         Raises:
             InvalidError: The settings are invalid.
-            NotThereError: There is no such provider.
+            EntryNotFoundError: There is no such provider.
         """
         check_settings(name, values)
 
@@ -73,13 +73,13 @@ class StoredProviders:
 
         Raises:
             InvalidError: It is enabled, and cannot work without them.
-            NotThereError: There are none.
+            EntryNotFoundError: There are none.
         """
         provider_settings(name)
 
         def changed(before: ProviderChoices) -> ProviderChoices:
             if name not in before.settings:
-                raise NotThereError(f"no settings of {name} are stored")
+                raise EntryNotFoundError(f"no settings of {name} are stored")
             rest = {each: values for each, values in before.settings.items() if each != name}
             return ProviderChoices(before.order, rest)
 

@@ -9,7 +9,7 @@ from sqlalchemy.orm import Session
 
 from identity.credentials import check_name
 from identity.database import Database, Group
-from identity.errors import AlreadyThereError, InvalidError, LastAdministratorError, NotThereError
+from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
 from identity.models import LoginRow, UserCredentialsRow, UserRow
 from identity.passwords import hash_password, is_password, verify_dummy_hash
 from identity.roles import Role
@@ -53,7 +53,7 @@ class Users:
 
         Raises:
             InvalidError: The name or password is invalid.
-            AlreadyThereError: The name is taken.
+            EntryExistsError: The name is taken.
             LastAdministratorError: The first user must be an administrator.
         """
         check_name(name, "user name", 255)
@@ -65,7 +65,7 @@ class Users:
             try:
                 session.flush()
             except exc.IntegrityError:
-                raise AlreadyThereError(
+                raise EntryExistsError(
                     f"the user {name!r} already exists: `sluicemq users password` changes a password"
                 ) from None
             session.add(UserCredentialsRow(user_id=row.id, password_hash=password_hash, changed_at=now))
@@ -77,7 +77,7 @@ class Users:
 
         Raises:
             InvalidError: The password is invalid.
-            NotThereError: There is no such user.
+            EntryNotFoundError: There is no such user.
         """
         password_hash = _hash(password)
         with self._database.changing(Group.USERS) as (session, _):
@@ -93,7 +93,7 @@ class Users:
         """Change a user's role, effective from the next request.
 
         Raises:
-            NotThereError: There is no such user.
+            EntryNotFoundError: There is no such user.
             LastAdministratorError: No administrator would remain.
         """
         with self._database.changing(Group.USERS) as (session, _):
@@ -112,7 +112,7 @@ class Users:
             even_last: Allow removing the last administrator; for callers with direct database access.
 
         Raises:
-            NotThereError: There is no such user.
+            EntryNotFoundError: There is no such user.
             LastAdministratorError: No administrator would remain.
         """
         with self._database.changing(Group.USERS) as (session, _):
@@ -163,5 +163,5 @@ def _hash(password: str) -> str:
         raise InvalidError("the password is not valid UTF-8: choose another") from None
 
 
-def _not_found(name: str) -> NotThereError:
-    return NotThereError(f"there is no user {name!r}: see `sluicemq users list`")
+def _not_found(name: str) -> EntryNotFoundError:
+    return EntryNotFoundError(f"there is no user {name!r}: see `sluicemq users list`")

@@ -11,7 +11,7 @@ from typing import Any
 from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
 from sinks.supervision import Supervisor
 from telemetry.addresses import Address
-from telemetry.health import FRESH_SECONDS, Asked, Check
+from telemetry.health import FRESH_SECONDS, CachedCheck, Check
 from telemetry.last_batch import LastBatchCollector
 from telemetry.registry import process_registry
 from telemetry.server import serving
@@ -36,7 +36,10 @@ class Watched:
         """Its readiness checks, shared by the probes and the state records."""
         # Positions move once per batch, and reading those of a Delta table is a Spark job.
         fresh = max(FRESH_SECONDS, self.interval_ms / 4_000)
-        return {"query": Asked(QueryCheck(self.supervisor), fresh=0), "store": Asked(self.store, fresh=fresh)}
+        return {
+            "query": CachedCheck(QueryCheck(self.supervisor), fresh=0),
+            "store": CachedCheck(self.store, fresh=fresh),
+        }
 
     def last_progress(self) -> dict[str, Any] | None:
         """The query's latest progress report."""

@@ -29,7 +29,7 @@ from sinks.observed import Watched, observed
 from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
 from stores import StoreUrlError
-from telemetry.health import Asked, Failure
+from telemetry.health import CachedCheck, Failure
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings
 
@@ -184,7 +184,7 @@ def _run_in_spark(name: str, running: Sequence[_Running], telemetry: TelemetrySe
         watched = [one.supervise(spark) for one in running]
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: _stop(running))
-        with observed(name, watched, telemetry.listen, {"spark": Asked(lambda: _check_spark(spark))}):
+        with observed(name, watched, telemetry.listen, {"spark": CachedCheck(lambda: _check_spark(spark))}):
             return _run_all(spark, running)
     finally:
         with contextlib.suppress(*_JVM_GONE):

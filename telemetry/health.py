@@ -1,6 +1,6 @@
 """Health checks: whether a process is ready, which checks fail, and since when.
 
-Checks run only on demand and must return immediately. Wrap one that may block in `Asked`.
+Checks run only on demand and must return immediately. Wrap one that may block in `CachedCheck`.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ TIMEOUT_SECONDS = 5.0
 """A check that runs for longer than this fails."""
 
 
-class Asked:
+class CachedCheck:
     """Runs a blocking check in a thread and caches its result."""
 
     def __init__(
@@ -134,7 +134,7 @@ class Health:
         found: dict[str, Failure] = {}
         checks = {name: check for name, check in list(self._checks.items()) if name not in exclude}
         for check in checks.values():
-            if isinstance(check, Asked):
+            if isinstance(check, CachedCheck):
                 check.begin()  # start all first, so that they run concurrently
         for name, check in checks.items():
             failure = check()

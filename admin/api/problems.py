@@ -20,12 +20,12 @@ from admin.clients.errors import (
 )
 from admin.errors import AdminError, KafkaUnavailableError, NotConfiguredError
 from identity.errors import (
-    AlreadyThereError,
     DatabaseUnavailableError,
+    EntryExistsError,
+    EntryNotFoundError,
     IdentityError,
     InvalidError,
     LastAdministratorError,
-    NotThereError,
 )
 from stores import StoreError
 
@@ -36,8 +36,8 @@ _RETRY_SECONDS = "5"
 _RETRY_SOON = {"Retry-After": "1"}
 
 _STATUS: tuple[tuple[type[Exception], HTTPStatus], ...] = (
-    (NotThereError, HTTPStatus.NOT_FOUND),
-    (AlreadyThereError, HTTPStatus.CONFLICT),
+    (EntryNotFoundError, HTTPStatus.NOT_FOUND),
+    (EntryExistsError, HTTPStatus.CONFLICT),
     (LastAdministratorError, HTTPStatus.CONFLICT),
     (InvalidError, HTTPStatus.UNPROCESSABLE_ENTITY),
     (DatabaseUnavailableError, HTTPStatus.SERVICE_UNAVAILABLE),

@@ -27,7 +27,7 @@ from kafkaio import KafkaConnection
 from kafkaio.connection import CONFIG_VARIABLE
 from stores.errors import StoreUrlError
 from telemetry.addresses import http_url
-from telemetry.health import Asked
+from telemetry.health import CachedCheck
 from telemetry.logs import configure_logs
 from telemetry.server import serving
 
@@ -134,7 +134,7 @@ def administration(
         url = http_url((host, bound.getsockname()[1]))
         tell(f"The console is at {url}{HOME}/, the API at {url}{PREFIX}/docs")
         print(f"{LISTENING} {json.dumps({'http': url})}", flush=True)  # noqa: T201  (the line that scripts wait for)
-        with serving(metrics.registry, telemetry.listen, {"database": Asked(database_check(opened))}):
+        with serving(metrics.registry, telemetry.listen, {"database": CachedCheck(database_check(opened))}):
             uvicorn.Server(config).run([bound])
     except OSError as error:
         if not error.filename:

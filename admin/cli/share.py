@@ -118,7 +118,7 @@ def reconcile(
     if database is None:
         raise UsageError("There is no database to reconcile with: set SLUICEMQ_DATABASE, or give --database.")
     with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
-        result = entities.mend()
+        result = entities.reconcile()
     if result.unknown:
         raise AdminError(
             f"Cannot derive a filter from the hashed name of {', '.join(result.unknown)}:"

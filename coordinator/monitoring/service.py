@@ -18,7 +18,7 @@ from coordinator.services import Answer, Peer
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio import OFFSET_BEGINNING, TopicPartition
 from kafkaio.reader import LogReader
-from telemetry.health import Asked, Check
+from telemetry.health import CachedCheck, Check
 from telemetry.node.indicators import Indicators
 from telemetry.node.status_reporter import StatusReporter
 
@@ -49,7 +49,7 @@ class MonitoringService:
             counters, publishing.probing, publishing.router_view
         ) | Indicators(
             counters,
-            components={"kafka": Asked(kafka_check), **checks},
+            components={"kafka": CachedCheck(kafka_check), **checks},
             dependencies=self._store_checks(),
             gauges={
                 "retained_messages": lambda: len(retained.view),
@@ -91,7 +91,9 @@ class MonitoringService:
         if (url := context.config.persistence_store) is None:
             return {}
         return {
-            "store": Asked(StoreCheck(url, context.topics.prefix, context.kafka, context.topics.persisted))
+            "store": CachedCheck(
+                StoreCheck(url, context.topics.prefix, context.kafka, context.topics.persisted)
+            )
         }
 
     def _share_strategies(self) -> dict[str, str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from identity.csv_rows import check_row_count, lines_of
-from identity.errors import AlreadyThereError, InvalidError
+from identity.errors import EntryExistsError, InvalidError
 
 _MAX_ERRORS = 5
 
@@ -23,7 +23,7 @@ def read_lines(text: str, file: str, read_line: Callable[[int, str], None]) -> N
         check_row_count(count)
         try:
             read_line(number, line)
-        except (InvalidError, AlreadyThereError) as error:
+        except (InvalidError, EntryExistsError) as error:
             errors.append(f"{file} line {number}: {error}")
         if len(errors) == _MAX_ERRORS:
             break

@@ -7,7 +7,7 @@ from dataclasses import replace
 from contracts.topics import stays_within_level
 from identity.credentials import BasicCredentials, Credentials
 from identity.credentials_import import CredentialsImport
-from identity.errors import AlreadyThereError, InvalidError
+from identity.errors import EntryExistsError, InvalidError
 from identity.import_report import ImportReport
 from identity.mosquitto.acl_file import AclFile
 from identity.mosquitto.lines import read_lines
@@ -24,7 +24,7 @@ def import_mosquitto(
 
     Raises:
         InvalidError: Lines are malformed or cannot be expressed; the message has their numbers.
-        AlreadyThereError: Somebody changed one of these credentials during the import.
+        EntryExistsError: Somebody changed one of these credentials during the import.
     """
     acl_file = None if acl is None else AclFile(acl)
     unmatched = acl_file.users if acl_file else {}
@@ -61,5 +61,5 @@ def _user(line: str, stored: dict[str, Credentials]) -> BasicCredentials:
     check_hash(password_hash)
     user = stored.get(name, BasicCredentials(name=name, username=name))
     if not isinstance(user, BasicCredentials) or user.username != name:
-        raise AlreadyThereError(f"the credentials {name!r} exist for another kind or user: remove them first")
+        raise EntryExistsError(f"the credentials {name!r} exist for another kind or user: remove them first")
     return replace(user, password_hash=password_hash)

@@ -59,7 +59,7 @@ class ScramProvider:
         """Skip a CONNECT that has no authentication method."""
         return Skipped("the client sent no authentication method")
 
-    def converse(
+    def new_conversation(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> ScramConversation:
         """See `identity.chain.ConversingProvider`."""
@@ -90,7 +90,7 @@ class ScramConversation:
     def __init__(
         self, provider: ScramProvider, method: str, attempt: ConnectAttempt, username: str | None
     ) -> None:
-        """Made by `ScramProvider.converse`."""
+        """Made by `ScramProvider.new_conversation`."""
         self._provider = provider
         self._method = method
         self._attempt = attempt
@@ -123,7 +123,7 @@ class ScramConversation:
             self._server = None
             return Failure(str(error), is_temporary=True)
 
-    async def go_on(self, data: bytes | None) -> Proven | Failure:
+    async def respond(self, data: bytes | None) -> Proven | Failure:
         """Process the client-final message."""
         server, self._server = self._server, None
         if server is None:

@@ -86,12 +86,12 @@ async def scram(
     chain: Chain, username: str, password: str, method: str = "SCRAM-SHA-512"
 ) -> Proven | Failure:
     client = ScramClient(username, password, method)
-    conversation = chain.converse(method, ConnectAttempt("c"))
+    conversation = chain.new_conversation(method, ConnectAttempt("c"))
     assert conversation is not None
     challenge = await conversation.start(client.first_message())
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
-    end = await conversation.go_on(client.final_message())
+    end = await conversation.respond(client.final_message())
     assert not isinstance(end, Challenge)
     if isinstance(end, Proven):
         client.process_server_final_message(end.data)
@@ -133,7 +133,7 @@ async def test_scram_over_the_database(chain: Chain, stored: StoredCredentials, 
 async def test_known_and_unknown_users_have_challenges_of_the_same_form(chain: Chain) -> None:
     forms = set()
     for username in ("bob", "eve"):
-        conversation = chain.converse("SCRAM-SHA-256", ConnectAttempt("c"))
+        conversation = chain.new_conversation("SCRAM-SHA-256", ConnectAttempt("c"))
         assert conversation is not None
         challenge = await conversation.start(f"n,,n={username},r=abc".encode())
         assert isinstance(challenge, Challenge)

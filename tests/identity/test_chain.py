@@ -39,7 +39,7 @@ async def test_without_providers_everybody_is_a_device_that_may_do_everything() 
     chain = Chain()
     assert chain.is_open
     assert await chain.authenticate(ATTEMPT) == Success(ClientType.DEVICE, Rules(), "open")
-    assert chain.converse("SCRAM-SHA-256", ATTEMPT) is None
+    assert chain.new_conversation("SCRAM-SHA-256", ATTEMPT) is None
 
 
 async def test_the_first_success_wins() -> None:
@@ -80,12 +80,12 @@ async def test_a_method_is_for_the_provider_that_knows_it() -> None:
 
     before = Scripted("one", SUCCESS)
     chain = Chain([before, ScramProvider(Nobody(), b"sixteen random b", methods=["SCRAM-SHA-512"])])
-    conversation: Conversation | None = chain.converse("SCRAM-SHA-512", ATTEMPT)
+    conversation: Conversation | None = chain.new_conversation("SCRAM-SHA-512", ATTEMPT)
     assert conversation is not None
     assert not isinstance(await conversation.start(b"n,,n=ann,r=abc"), Failure)
     assert before.asked == 0
     for method in ("SCRAM-SHA-256", "scram-sha-512", "", "PLAIN"):
-        assert chain.converse(method, ATTEMPT) is None
+        assert chain.new_conversation(method, ATTEMPT) is None
 
 
 async def test_a_conversation_that_breaks_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
@@ -93,11 +93,13 @@ async def test_a_conversation_that_breaks_is_a_failure(caplog: pytest.LogCapture
         def scram(self, username: str) -> ScramCredentials | None:
             raise RuntimeError(f"a bug with {username}")
 
-    conversation = Chain([ScramProvider(Broken(), b"sixteen random b")]).converse("SCRAM-SHA-256", ATTEMPT)
+    conversation = Chain([ScramProvider(Broken(), b"sixteen random b")]).new_conversation(
+        "SCRAM-SHA-256", ATTEMPT
+    )
     assert conversation is not None
     broken = Failure("scram: internal error", is_temporary=True)
     assert await conversation.start(b"n,,n=ann,r=abc") == broken
-    assert await conversation.go_on(b"c=biws,r=abc,p=AAAA") == broken
+    assert await conversation.respond(b"c=biws,r=abc,p=AAAA") == broken
     assert await conversation.start(b"n,,n=ann,r=abc") == broken
     assert "a bug with ann" in caplog.text
 

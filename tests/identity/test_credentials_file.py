@@ -10,7 +10,7 @@ from identity.answers import ClientType, Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
 from identity.credentials_file import import_credentials, read_credentials
 from identity.credentials_import import CredentialsImport
-from identity.errors import AlreadyThereError, InvalidError
+from identity.errors import EntryExistsError, InvalidError
 from identity.passwords import is_password
 from identity.stored_credentials import StoredCredentials
 
@@ -126,6 +126,6 @@ def test_an_import_does_not_undo_a_concurrent_change(database):
     batch.add(2, X509Credentials(name="b", common_name="b"))
     batch.add(3, stored)
     repository.change_rules({"a": lambda _: Rules((), ())})
-    with pytest.raises(AlreadyThereError, match="changed during the import"):
+    with pytest.raises(EntryExistsError, match="changed during the import"):
         batch.finish(dry_run=False)
     assert [one.rules for one in repository.list()] == [Rules((), ())]

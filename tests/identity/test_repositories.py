@@ -18,7 +18,7 @@ from identity.credentials import (
     X509Credentials,
 )
 from identity.database import Database, Group
-from identity.errors import AlreadyThereError, InvalidError, LastAdministratorError, NotThereError
+from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
 from identity.logins import Login, Logins
 from identity.roles import Role
 from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
@@ -95,7 +95,7 @@ class TestCredentials:
             BasicCredentials(name="a", client_id="d", password_hash=HASH),
             BasicCredentials(name="b", client_id="c", password_hash=HASH),
         ):
-            with pytest.raises(AlreadyThereError) as caught:
+            with pytest.raises(EntryExistsError) as caught:
                 credentials.add(again)
             assert "argon2" not in str(caught.value)
         assert credentials.revision() == revision
@@ -122,11 +122,11 @@ class TestCredentials:
     def test_what_fails_raises_no_revision(self, credentials: StoredCredentials) -> None:
         credentials.add(X509Credentials(name="x", common_name="cn"))
         revision = credentials.revision()
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             credentials.remove("nobody")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             credentials.get("nobody")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             credentials.change_rules({"x": lambda _: Rules(()), "nobody": lambda rules: rules})
         with pytest.raises(InvalidError):
             credentials.change_rules({"x": lambda _: Rules(("(",))})
@@ -208,18 +208,18 @@ class TestUsers:
     def test_invalid_input_is_rejected(self, both: Database) -> None:
         users = Users(both)
         users.add("ann", "password-1")
-        with pytest.raises(AlreadyThereError, match="users password"):
+        with pytest.raises(EntryExistsError, match="users password"):
             users.add("ann", "password-2")
         with pytest.raises(InvalidError, match="at least 8") as caught:
             users.add("bob", "hunter2")
         assert "hunter2" not in str(caught.value)
         with pytest.raises(InvalidError):
             users.add("", "password-1")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             users.set_password("bob", "password-1")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             users.remove("bob")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             users.set_role("bob", Role.VIEWER)
 
     def test_an_administrator_is_always_left(self, both: Database) -> None:
@@ -254,7 +254,7 @@ class TestLogins:
         assert logins.find(other) is None
         for nobody in ("", "x", "\ud800"):
             assert logins.find(nobody) is None
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             logins.open("bob", 60)
 
     def test_a_user_that_is_changed_or_gone(self, both: Database) -> None:
@@ -278,7 +278,7 @@ class TestLogins:
         logins.open("ann", 60)
         logins.open("ann", 60, "script")
         logins.open("bob", 60, "script")
-        with pytest.raises(AlreadyThereError):
+        with pytest.raises(EntryExistsError):
             logins.open("ann", 60, "script")
         assert [(one.user, one.name) for one in logins.list_tokens()] == [
             ("ann", "script"),
@@ -286,7 +286,7 @@ class TestLogins:
         ]
         assert [one.user for one in logins.list_tokens("bob")] == ["bob"]
         logins.remove_token("ann", "script")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             logins.remove_token("ann", "script")
         assert [one.user for one in logins.list_tokens()] == ["bob"]
 
@@ -301,7 +301,7 @@ class TestSharedSubscriptions:
                 shared.put(SharedSubscription("good", 1), SharedSubscription(filter, partitions))
         assert shared.list() == [SharedSubscription("$data/é", 1), SharedSubscription("a/+/#", 6)]
         shared.remove("a/+/#")
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             shared.remove("a/+/#")
         assert both.revisions()[Group.SHARED_SUBSCRIPTIONS] == 3
 
@@ -323,7 +323,7 @@ class TestBlocked:
         assert blocked.drop_expired() == 0
         blocked.remove(Block(Subject.ADDRESS, "::ffff:192.0.2.7"))
         assert blocked.list() == [replace(by_id, reason="more noise")]
-        with pytest.raises(NotThereError):
+        with pytest.raises(EntryNotFoundError):
             blocked.remove(by_address)
         with pytest.raises(InvalidError, match="not an IP address"):
             blocked.put([by_address, Block(Subject.ADDRESS, "example.org")])

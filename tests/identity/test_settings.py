@@ -75,7 +75,7 @@ async def test_the_order_is_that_of_the_setting(given: pytest.MonkeyPatch) -> No
     answer = await chain.authenticate(ConnectAttempt("c1"))
     assert isinstance(answer, Failure)
     assert [part.split(":")[0] for part in answer.reason.split("; ")] == ["scram", "jwt", "x509", "basic"]
-    assert chain.converse("SCRAM-SHA-256", ConnectAttempt("c1")) is not None
+    assert chain.new_conversation("SCRAM-SHA-256", ConnectAttempt("c1")) is not None
     await chain.close()
 
 
@@ -110,8 +110,8 @@ async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_p
     assert settings.jwt.publish == ("up/${clientid}/.*",)
     assert settings.jwt.subscribe == ()
     chain = settings.chain(Nothing())
-    assert chain.converse("SCRAM-SHA-256", ConnectAttempt("c1")) is None
-    assert chain.converse("SCRAM-SHA-512", ConnectAttempt("c1")) is not None
+    assert chain.new_conversation("SCRAM-SHA-256", ConnectAttempt("c1")) is None
+    assert chain.new_conversation("SCRAM-SHA-512", ConnectAttempt("c1")) is not None
     await chain.close()
 
 

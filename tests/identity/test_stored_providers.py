@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from identity.database import Database, Group
-from identity.errors import InvalidError, NotThereError
+from identity.errors import EntryNotFoundError, InvalidError
 from identity.provider_choices import ProviderChoices, files_of, secrets_of
 from identity.settings import SETTINGS, load_settings
 from identity.stored_providers import StoredProviders
@@ -94,9 +94,9 @@ def test_an_order_must_work_with_what_is_stored(database: Database) -> None:
     stored.put_order(["jwt"])
     with pytest.raises(InvalidError, match="one of secret"):
         stored.remove_settings("jwt")
-    with pytest.raises(NotThereError):
+    with pytest.raises(EntryNotFoundError):
         stored.remove_settings("http")
-    with pytest.raises(NotThereError, match="use one of basic"):
+    with pytest.raises(EntryNotFoundError, match="use one of basic"):
         stored.put_settings("ldap", {})
 
 

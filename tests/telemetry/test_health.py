@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from telemetry import health
-from telemetry.health import Asked, Failure, Health, report
+from telemetry.health import CachedCheck, Failure, Health, report
 
 
 def test_what_fails_and_since_when() -> None:
@@ -48,7 +48,7 @@ def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None
         assert may_answer.wait(120)
         return None
 
-    hanging = Asked(check, lambda: clock, lambda: 5_000.0 + clock)
+    hanging = CachedCheck(check, lambda: clock, lambda: 5_000.0 + clock)
     first = hanging()
     assert first is not None, "nobody knows yet"
     assert asked.acquire(timeout=120)
@@ -72,7 +72,7 @@ def test_a_last_answer_stands_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> N
         assert may_answer.wait(120)
         return found
 
-    asked = Asked(check, lambda: clock)
+    asked = CachedCheck(check, lambda: clock)
     assert asked() is None
     may_answer.clear()
     clock = health.FRESH_SECONDS + 1
@@ -89,6 +89,6 @@ def test_a_check_that_breaks_fails() -> None:
     def check() -> Failure | None:
         raise ZeroDivisionError("by zero")
 
-    failure = Asked(check)()
+    failure = CachedCheck(check)()
     assert failure is not None
     assert "ZeroDivisionError" in failure.reason

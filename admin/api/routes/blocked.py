@@ -10,7 +10,7 @@ from pydantic import BaseModel
 from admin.api.caller import AppServices, Operator, Viewer
 from admin.api.paging import Limit, Offset, Page, Search, page
 from identity.block_list import Block, Subject
-from identity.errors import NotThereError
+from identity.errors import EntryNotFoundError
 
 router = APIRouter(tags=["blocked and unauthorized clients"])
 
@@ -109,5 +109,5 @@ def forget_unauthorized(
     if client_id is None:
         return Removed(removed=services.unauthorized.clear())
     if not services.unauthorized.remove(client_id):
-        raise NotThereError(f"{client_id!r} is not listed as unauthorized")
+        raise EntryNotFoundError(f"{client_id!r} is not listed as unauthorized")
     return Removed(removed=1)

@@ -16,8 +16,8 @@ from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.problems import ProblemError
 from admin.api.services import Services
 from admin.cluster.cluster import ObservedCluster
-from admin.share_entities import Mended, ShareEntities, ShareEntity
-from identity.errors import NotThereError
+from admin.share_entities import Reconciliation, ShareEntities, ShareEntity
+from identity.errors import EntryNotFoundError
 
 router = APIRouter(prefix="/shared-subscriptions", tags=["shared subscriptions"])
 
@@ -97,15 +97,15 @@ def remove(
     """Delete a shared-subscription topic and its unconsumed messages. Its subscribers receive no more."""
     with _entities(services, cluster) as entities:
         if entities.remove(filter) is None:
-            raise NotThereError(f"no shared-subscription topic for {filter!r}")
+            raise EntryNotFoundError(f"no shared-subscription topic for {filter!r}")
 
 
 @router.post("/mend", name="mend", description="An alias of `POST /shared-subscriptions/reconcile`.")
 @router.post("/reconcile")
-def reconcile(_: Operator, services: AppServices, cluster: NeedsCluster) -> Mended:
+def reconcile(_: Operator, services: AppServices, cluster: NeedsCluster) -> Reconciliation:
     """Create missing Kafka topics and store missing database entries. Nothing is deleted."""
     with _entities(services, cluster) as entities:
-        return entities.mend()
+        return entities.reconcile()
 
 
 @contextmanager

@@ -31,7 +31,7 @@ class EnhancedAuthentication:
         self, connection: Connection, method: str, data: bytes | None, attempt: ConnectAttempt
     ) -> Proven | Failure | None:
         """Run a CONNECT's exchange; None if no provider supports its method."""
-        conversation = self._chain.converse(method, attempt)
+        conversation = self._chain.new_conversation(method, attempt)
         return None if conversation is None else await self._converse(connection, conversation, data)
 
     def received(self, connection: Connection, event: AuthReceived) -> None:
@@ -83,7 +83,7 @@ class EnhancedAuthentication:
                 data = await expected
             finally:
                 del self._expected[connection]
-            answer = await conversation.go_on(data)
+            answer = await conversation.respond(data)
         return answer
 
     async def _reauthenticate(
@@ -91,7 +91,7 @@ class EnhancedAuthentication:
     ) -> None:
         """The previous identity applies until this has finished."""
         method = connection.core.authentication_method
-        conversation = self._chain.converse(method or "", attempt, identity.proven_name)
+        conversation = self._chain.new_conversation(method or "", attempt, identity.proven_name)
         answer: Proven | Failure = Failure("unsupported authentication method")
         try:
             async with asyncio.timeout(self._timeout):

@@ -47,10 +47,10 @@ ANN = user("ann", "a good password", client_type=ClientType.APPLICATION, rules=R
 STORED = Stored(ANN, user("bob", "another one", "SCRAM-SHA-512"))
 
 
-def converse(
+def new_conversation(
     method: str = "SCRAM-SHA-256", attempt: ConnectAttempt = ATTEMPT, username: str | None = None
 ) -> ScramConversation:
-    return ScramProvider(STORED, SECRET).converse(method, attempt, username)
+    return ScramProvider(STORED, SECRET).new_conversation(method, attempt, username)
 
 
 async def played(conversation: ScramConversation, client: ForeignClient) -> Proven | Failure:
@@ -59,7 +59,7 @@ async def played(conversation: ScramConversation, client: ForeignClient) -> Prov
     if isinstance(challenge, Failure):
         return challenge
     client.process_server_first_message(challenge.data)
-    end = await conversation.go_on(client.final_message())
+    end = await conversation.respond(client.final_message())
     if isinstance(end, Proven):
         client.process_server_final_message(end.data)
     return end
@@ -69,7 +69,7 @@ async def challenge_for(
     username: str, method: str = "SCRAM-SHA-256", secret: bytes = SECRET
 ) -> dict[str, str]:
     """The attributes of the server-first message."""
-    conversation = ScramProvider(STORED, secret).converse(method, ATTEMPT)
+    conversation = ScramProvider(STORED, secret).new_conversation(method, ATTEMPT)
     challenge = await conversation.start(f"n,,n={username},r=abc".encode())
     assert isinstance(challenge, Challenge)
     return dict(part.split("=", 1) for part in challenge.data.decode().split(","))
@@ -80,7 +80,7 @@ async def challenge_for(
 
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
 async def test_a_foreign_client_and_the_server_prove_themselves(method: str) -> None:
-    end = await played(converse(method), ForeignClient("ann", "a good password", method))
+    end = await played(new_conversation(method), ForeignClient("ann", "a good password", method))
     assert isinstance(end, Proven)
     assert end.success == Success(
         ClientType.APPLICATION, Rules(publish=("a",)), "scram:for ann", credentials_id=3, username="ann"
@@ -98,12 +98,12 @@ async def test_a_foreign_client_and_the_server_prove_themselves(method: str) -> 
     ],
 )
 async def test_others_fail_at_the_proof_and_all_alike(username: str, password: str, method: str) -> None:
-    conversation = converse(method)
+    conversation = new_conversation(method)
     client = ForeignClient(username, password, method)
     challenge = await conversation.start(client.first_message())
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
-    end = await conversation.go_on(client.final_message())
+    end = await conversation.respond(client.final_message())
     assert isinstance(end, Failure)
     assert end.reason == (
         "scram: invalid proof: unknown user or wrong password (The client keys don't match.: invalid-proof)"
@@ -114,11 +114,11 @@ async def test_others_fail_at_the_proof_and_all_alike(username: str, password: s
 async def test_a_server_that_does_not_have_the_keys_cannot_prove_itself() -> None:
     """The client detects a server that accepts any proof."""
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
-    conversation = converse()
+    conversation = new_conversation()
     challenge = await conversation.start(client.first_message())
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
-    end = await conversation.go_on(client.final_message())
+    end = await conversation.respond(client.final_message())
     assert isinstance(end, Proven)
     with pytest.raises(ValueError, match="wrong signature"):
         client.process_server_final_message(b"v=" + base64.b64encode(bytes(32)))
@@ -127,12 +127,12 @@ async def test_a_server_that_does_not_have_the_keys_cannot_prove_itself() -> Non
 async def test_names_and_passwords_are_prepared_and_escaped() -> None:
     """SASLprep and the escapes of RFC 5802, by another client that knows them."""
     stored = Stored(user("a=b,IX", "Password IX"))
-    conversation = ScramProvider(stored, SECRET).converse("SCRAM-SHA-256", ATTEMPT)
+    conversation = ScramProvider(stored, SECRET).new_conversation("SCRAM-SHA-256", ATTEMPT)
     client = ScramClient(["SCRAM-SHA-256"], "a=b,\u2168", "Pass\u00adword\u00a0\u2168")
     challenge = await conversation.start(client.get_client_first().encode())
     assert isinstance(challenge, Challenge)
     client.set_server_first(challenge.data.decode())
-    end = await conversation.go_on(client.get_client_final().encode())
+    end = await conversation.respond(client.get_client_final().encode())
     assert isinstance(end, Proven)
     client.set_server_final(end.data.decode())
     assert end.success.username == "a=b,IX"
@@ -179,41 +179,41 @@ async def test_challenges_are_never_the_same() -> None:
 async def test_what_was_said_in_one_conversation_is_of_no_use_in_another() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
     first = client.first_message()
-    challenge = await converse().start(first)
+    challenge = await new_conversation().start(first)
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
     final = client.final_message()
-    other = converse()
+    other = new_conversation()
     await other.start(first)
-    assert isinstance(await other.go_on(final), Failure)
+    assert isinstance(await other.respond(final), Failure)
 
 
 async def test_steps_out_of_turn_fail() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
-    conversation = converse()
-    assert isinstance(await conversation.go_on(b"c=biws,r=x,p=AAAA"), Failure)
+    conversation = new_conversation()
+    assert isinstance(await conversation.respond(b"c=biws,r=x,p=AAAA"), Failure)
     challenge = await conversation.start(client.first_message())
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
-    assert isinstance(await conversation.go_on(client.final_message()), Proven)
-    assert isinstance(await conversation.go_on(client.final_message()), Failure)
+    assert isinstance(await conversation.respond(client.final_message()), Proven)
+    assert isinstance(await conversation.respond(client.final_message()), Failure)
 
     for first in (b"nonsense", b"n,,n=ann,r=abc"):
-        again = converse()
+        again = new_conversation()
         await again.start(first)
         assert isinstance(await again.start(b"n,,n=ann,r=abc"), Failure)
-        assert isinstance(await again.go_on(client.final_message()), Failure)
+        assert isinstance(await again.respond(client.final_message()), Failure)
 
 
 async def test_a_wrong_proof_has_no_second_try() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
-    conversation = converse()
+    conversation = new_conversation()
     challenge = await conversation.start(client.first_message())
     assert isinstance(challenge, Challenge)
     client.process_server_first_message(challenge.data)
     final = client.final_message()
-    assert isinstance(await conversation.go_on(final[:-8] + b"AAAAAAA="), Failure)
-    assert isinstance(await conversation.go_on(final), Failure)
+    assert isinstance(await conversation.respond(final[:-8] + b"AAAAAAA="), Failure)
+    assert isinstance(await conversation.respond(final), Failure)
 
 
 @pytest.mark.parametrize(
@@ -240,7 +240,7 @@ async def test_a_wrong_proof_has_no_second_try() -> None:
     ids=lambda first: repr(first)[:40],
 )
 async def test_a_first_message_that_is_none_fails(first: bytes | None) -> None:
-    assert isinstance(await converse().start(first), Failure)
+    assert isinstance(await new_conversation().start(first), Failure)
 
 
 @given(
@@ -248,16 +248,16 @@ async def test_a_first_message_that_is_none_fails(first: bytes | None) -> None:
     st.binary(max_size=60),
 )
 async def test_whatever_comes_proves_nothing_and_breaks_nothing(first: bytes, final: bytes) -> None:
-    conversation = converse()
+    conversation = new_conversation()
     assert isinstance(await conversation.start(first), Challenge | Failure)
-    assert isinstance(await conversation.go_on(final), Failure)
+    assert isinstance(await conversation.respond(final), Failure)
 
 
 @given(st.binary(max_size=100) | st.text(alphabet="crpbiws=,nAZ09+/", max_size=100).map(str.encode))
 async def test_whatever_follows_a_good_start_proves_nothing(final: bytes) -> None:
-    conversation = converse()
+    conversation = new_conversation()
     assert isinstance(await conversation.start(b"n,,n=ann,r=abc"), Challenge)
-    assert isinstance(await conversation.go_on(final), Failure)
+    assert isinstance(await conversation.respond(final), Failure)
 
 
 # User name consistency
@@ -267,7 +267,7 @@ async def test_whatever_follows_a_good_start_proves_nothing(final: bytes) -> Non
     ("username", "expected"), [(None, Proven), ("ann", Proven), ("bob", Failure), ("", Failure)]
 )
 async def test_the_user_name_of_connect_must_be_the_same(username: str | None, expected: type) -> None:
-    conversation = converse(attempt=dataclasses.replace(ATTEMPT, username=username))
+    conversation = new_conversation(attempt=dataclasses.replace(ATTEMPT, username=username))
     assert isinstance(
         await played(conversation, ForeignClient("ann", "a good password", "SCRAM-SHA-256")), expected
     )
@@ -275,17 +275,21 @@ async def test_the_user_name_of_connect_must_be_the_same(username: str | None, e
 
 async def test_a_re_authentication_is_for_the_same_user() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
-    assert isinstance(await played(converse(username="ann"), client), Proven)
+    assert isinstance(await played(new_conversation(username="ann"), client), Proven)
     method = "SCRAM-SHA-512"
     other = ForeignClient("bob", "another one", method)
-    assert isinstance(await played(converse(method), other), Proven)
+    assert isinstance(await played(new_conversation(method), other), Proven)
     other = ForeignClient("bob", "another one", method)
-    assert isinstance(await played(converse(method, username="ann"), other), Failure)
+    assert isinstance(await played(new_conversation(method, username="ann"), other), Failure)
 
 
 async def test_without_the_database_nobody_is_let_in() -> None:
     stored = Stored(ANN)
     stored.is_down = True
-    end = await ScramProvider(stored, SECRET).converse("SCRAM-SHA-256", ATTEMPT).start(b"n,,n=ann,r=abc")
+    end = (
+        await ScramProvider(stored, SECRET)
+        .new_conversation("SCRAM-SHA-256", ATTEMPT)
+        .start(b"n,,n=ann,r=abc")
+    )
     assert isinstance(end, Failure)
     assert end.is_temporary

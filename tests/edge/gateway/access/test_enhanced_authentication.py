@@ -69,7 +69,7 @@ class Speaker:
         assert self.connection is not None
         return await self.house.packet(self.connection)
 
-    async def go_on(self) -> None:
+    async def respond(self) -> None:
         """Answer the challenge."""
         challenge = await self.packet()
         assert isinstance(challenge, Auth)
@@ -102,7 +102,7 @@ async def inside(house: Guarded) -> Speaker:
     """A client that is let in."""
     speaker = Speaker(house, ann())
     speaker.connect()
-    await speaker.go_on()
+    await speaker.respond()
     await until(lambda: house.words() == ["ConnectRequested"])
     house.grant()
     connack = await speaker.packet()
@@ -129,7 +129,7 @@ async def test_who_proves_nothing_is_turned_away(username: str, password: str) -
     house = scram_house()
     speaker = Speaker(house, ScramClient([METHOD], username, password))
     connection = speaker.connect()
-    await speaker.go_on()
+    await speaker.respond()
     await until(lambda: house.state(connection) is State.CLOSED)
     assert await house.code(connection) == ReasonCode.NOT_AUTHORIZED
     assert house.said == []
@@ -170,7 +170,7 @@ async def test_once_more_on_the_open_connection() -> None:
     try:
         speaker.client = ann()
         speaker.send(ReasonCode.RE_AUTHENTICATE, speaker.client.get_client_first())
-        await speaker.go_on()
+        await speaker.respond()
         done = await speaker.packet()
     finally:
         Known.rules = before
@@ -190,7 +190,7 @@ async def test_who_fails_then_is_sent_away(username: str, password: str) -> None
     speaker.client = ScramClient([METHOD], username, password)
     speaker.send(ReasonCode.RE_AUTHENTICATE, speaker.client.get_client_first())
     if username == "ann":
-        await speaker.go_on()
+        await speaker.respond()
     ended = await speaker.packet()
     assert isinstance(ended, Disconnect)
     assert ended.reason_code == ReasonCode.NOT_AUTHORIZED
