@@ -44,7 +44,8 @@ class Broker:
 def broker_of(stack: Stack) -> Broker:
     """Our own broker."""
     nodes = [address.node for address in stack.mqtt]
-    processes = {name: stack.pid(name) for name in (*nodes, "kafka", "router", "sink")}
+    running = stack.supervisor.names
+    processes = {name: stack.pid(name) for name in (*nodes, "kafka", "router", "sink") if name in running}
     return Broker(OURS, tuple(address.port for address in stack.mqtt), processes[nodes[0]], processes)
 
 
