@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
@@ -63,7 +62,7 @@ def gateway(
         ),
     ] = "combined",
     spool: Annotated[
-        Path | None,
+        str | None,
         typer.Option(
             metavar="DIR",
             help="Store publishes here, and keep accepting clients while Kafka is unreachable. Needs `--role edge`.",
@@ -89,6 +88,8 @@ def gateway(
     telemetry = read_telemetry(listen_metrics, log_format, log_level)
     given = node_flags(node, kafka, kafka_config, topic_prefix, telemetry) | {"role": role}
     if spool is not None:
+        if not spool:
+            raise typer.BadParameter("it is empty; name a directory", param_hint="--spool")
         given["spool"] = spool
     if listen is not None:
         given["host"], given["port"] = parse_address(listen)
