@@ -28,13 +28,14 @@ from edge.gateway.sessions.provisional.known_sessions import KnownSessions
 from edge.gateway.sessions.provisional.wills import HeldWills
 from edge.gateway.sessions.will_publishing import WillPublishing, will_of
 from edge.gateway.spool.spool import Spool
-from edge.mqtt.events import ConnectionEnded
+from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 
 _FINAL_ACKS = 1.0  # seconds that a disconnect waits for the spool, so that the client need not resend
 _POLL = 0.02  # seconds
+_MAX_UNWRITTEN = 50_000  # CONNECTs whose notes wait in memory behind a full spool (I10)
 _BARRIER = "barrier"  # a note that is only ever deleted
 _HAS_JOINED = "joined"  # a note: the cluster may hold wills of an earlier process
 
@@ -58,6 +59,7 @@ class SpoolingClients(Clients):
         self._known, self._held_wills = KnownSessions(spool), HeldWills(spool)
         self._unreported_wills = PendingRecords()
         self._has_restarted = _HAS_JOINED in spool.notes
+        self._unwritten = 0
 
     # from the node
 
@@ -93,6 +95,14 @@ class SpoolingClients(Clients):
 
     # from connections and session owners
 
+    def connect(self, connection: Connection, event: ConnectReceived) -> None:
+        """See `Clients`."""
+        if self.is_offline:
+            if not self._unwritten:
+                self._spool.note(_BARRIER, None, self._written)
+            self._unwritten += 1
+        super().connect(connection, event)
+
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """See `Clients`."""
         if (handle := connection.handle) is not None and handle not in self._waiting_since:
@@ -119,14 +129,14 @@ class SpoolingClients(Clients):
             super().granted(answer)
             return
         is_known = not handle.clean_start and handle.client_id in self._known
-        if self._known.is_local(handle.client_id) and (
-            handle.session_present if handle.is_provisional else is_known
-        ):
+        is_local = self._known.is_local(handle.client_id)
+        if is_local and (handle.session_present if handle.is_provisional else is_known):
             answer = replace(answer, session_present=True)  # the edge has all of its state
         self._known.set_local(handle.client_id, False)
-        if not handle.is_provisional:
-            super().granted(answer)
-        elif answer.session_present != handle.session_present:
+        is_contradicted = handle.is_provisional and answer.session_present != handle.session_present
+        # These exchanges predate the session that began offline. Those from another node may be newer.
+        has_stale_exchanges = is_local and bool(answer.inbound) and not answer.moved
+        if is_contradicted or has_stale_exchanges:
             if not answer.session_present:
                 handle.expiry = 0  # or the next CONNACK would present this empty session as the client's own
             for exchange in answer.inbound:  # the client has discarded them, and will reuse their ids
@@ -148,7 +158,10 @@ class SpoolingClients(Clients):
     # connecting
 
     def _is_congested(self) -> bool:
-        return self._held_wills.is_full
+        return self._held_wills.is_full or self._unwritten > _MAX_UNWRITTEN
+
+    def _written(self, _: Result) -> None:
+        self._unwritten = 0
 
     def _request_next(self, client_id: str) -> None:
         if self.is_online:
@@ -185,12 +198,14 @@ class SpoolingClients(Clients):
     def _accept_next(self, client_id: str) -> None:
         """Accept a client's waiting connection, once its older ones are closed."""
         handle = next(filter(self._is_open, self._registry.queue(client_id)), None)
-        if handle is not None and self._context.config.spool_qos2:
+        if handle is None:
+            return
+        if self._context.config.spool_qos2 and (handle.is_persistent or client_id in self._known):
             if handle.clean_start or client_id not in self._known:
                 self._discard_exchanges(handle)
             # A repeated PUBLISH is acknowledged from memory, so its original must be on disk first (I1).
             self._spool.note(_BARRIER, None, lambda _: self._accept_provisionally(handle))
-        elif handle is not None:
+        else:
             self._accept_provisionally(handle)
 
     def _discard_exchanges(self, handle: SessionHandle) -> None:

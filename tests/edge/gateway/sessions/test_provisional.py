@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from contracts.link.port import FENCED, Result
+from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.session_event import DisconnectWanted, InboundExchange, Refused
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.spool.spool import Spool
@@ -137,6 +137,41 @@ async def test_a_session_that_the_edge_did_not_know_is_kept_without_its_exchange
     site.grant(session_present=True, inbound=(InboundExchange(7, "confirmed", 0, 0),))
     assert site.words() == ["ConnectRequested", "ExchangeReleased", "ConnectionEnded"]
     assert site.said[-1].expiry == 60
+
+
+@pytest.mark.parametrize("is_online", [False, True])
+@pytest.mark.parametrize("moved", [False, True])
+async def test_a_clean_start_offline_releases_the_old_sessions_exchanges(site, is_online, moved):
+    """Otherwise a new message with packet id 7 is dropped as a duplicate. Those from another node may be newer."""
+    send(await site.accept(clean_start=True, properties=lasting(60)), Disconnect())
+    connection = site.connect(**PERSISTENT) if is_online else await site.accept(**PERSISTENT)
+    site.clients.go_online()
+    site.grant(session_present=True, moved=moved, inbound=(InboundExchange(7, "confirmed", 0, 0),))
+    assert site.words()[1:] == ([] if moved else ["ExchangeReleased", "ConnectionEnded"])
+    assert connection.core.state is (State.CONNECTED if moved else State.CLOSED)
+
+
+async def fill(spool):
+    for _ in range(2):
+        spool._writer.add(InboundMessage("t", bytes(1 << 20), 1, False, [], "other"), lambda _: None)
+    await until(lambda: spool._writer.obstacle)
+
+
+async def test_a_full_spool_does_not_hold_up_the_connack_of_a_clean_session(site):
+    site.context.config.spool_qos2 = True
+    await fill(site.spool)
+    assert not (await site.accept()).handle.session_present
+
+
+async def test_connects_do_not_accumulate_behind_a_full_spool(site, monkeypatch):
+    monkeypatch.setattr("edge.gateway.sessions.provisional.clients._MAX_UNWRITTEN", 3)
+    await fill(site.spool)
+    for number in range(3):
+        send(await site.accept(client_id=f"c{number}", will=WILL), Disconnect())
+    assert site.connect(will=WILL).core.state is State.CLOSED
+    site.spool._writer._max_bytes *= 4
+    await until(lambda: not site.spool._writer.obstacle)
+    await site.accept(will=WILL)
 
 
 async def test_a_disconnect_waits_for_acknowledgements(site):
