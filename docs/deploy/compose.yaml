@@ -76,6 +76,7 @@ services:
       KAFKA_AUTO_CREATE_TOPICS_ENABLE: "false"
       # Readers wait for the open transaction of a killed gateway until the broker notices its timeout.
       KAFKA_TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS: 500
+      KAFKA_OFFSETS_LOAD_BUFFER_SIZE: "4096"
       # A single broker needs no replication or rebalance delay.
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 1
