@@ -67,7 +67,7 @@ def mock_kafka() -> Iterator[str]:
 
 @pytest.fixture(scope="session")
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    """A whole broker with `gw1`, `gw2` and `edge1`. A test that kills a part waits until it is back."""
+    """A broker with `gw1`, `gw2` and `edge1`. A test that kills a component waits for its restart."""
     options = StackOptions(
         tmp_path_factory.mktemp("stack"),
         gateways=2,

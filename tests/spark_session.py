@@ -25,7 +25,7 @@ PySparkLogger.addHandler = logging.Logger.addHandler
 
 @contextmanager
 def spark_session(local_dir: Path) -> Iterator[SparkSession]:
-    """A session as in production, but for where its jars come from; the process has one, whoever asks."""
+    """The process's single session, configured as in production except for the location of its jars."""
     builder = SparkSession.builder.appName("tests").master("local[6]")
     for line in spark_defaults().read_text().splitlines():
         if line.startswith("spark.") and not line.startswith("spark.jars"):

@@ -29,7 +29,7 @@ def test_create_check_describe(kafka: LiveKafka, unique: Callable[[str], str]) -
 
 
 @pytest.mark.live
-def test_differences(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
+def test_topic_differences_are_reported(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     name = unique("differs")
     with topic_administration(kafka.bootstrap) as administration:
         administration.create([KafkaTopic(name, 1, {"cleanup.policy": "delete"})])
@@ -43,7 +43,7 @@ def test_differences(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
 
 
 @pytest.mark.live
-def test_a_topic_that_kafka_refuses(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
+def test_a_rejected_topic_setting_is_reported(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     topic = KafkaTopic(unique("refused"), 1, {"no.such.setting": "1"})
     with (
         topic_administration(kafka.bootstrap) as administration,

@@ -25,7 +25,7 @@ def test_durations(seconds: float, said: str) -> None:
     assert duration(seconds) == said
 
 
-def test_moments() -> None:
+def test_absolute_and_relative_times() -> None:
     assert moment(0) == "1970-01-01 00:00:00 UTC"
     assert moment(None) == ""
     assert ago(1_000, 61_000) == "1 minute ago"
@@ -34,7 +34,7 @@ def test_moments() -> None:
     assert ago(None, 1) == "never"
 
 
-def test_figures() -> None:
+def test_counts_sizes_rates_and_lists() -> None:
     assert counted(1, "message") == "1 message"
     assert counted(1_234, "message") == "1,234 messages"
     assert counted(2, "entry", "entries") == "2 entries"

@@ -14,12 +14,12 @@ def test_targets_include_their_limit() -> None:
     assert not at_least(40_000).is_met(39_999)
 
 
-def test_a_target_reads_as_it_is_written() -> None:
+def test_target_text() -> None:
     assert at_least(40_000).text == "≥ 40,000"
     assert at_most(0.5).text == "≤ 0.50"
 
 
-def test_without_target_or_value_nothing_is_met() -> None:
+def test_no_verdict_without_target_or_value() -> None:
     assert Figure("a", 1.0, "s").is_met is None
     assert Figure("a", None, "s", at_most(1)).is_met is None
     assert Figure("a", 1.0, "s", at_most(1)).is_met
@@ -33,7 +33,7 @@ def test_ratio_is_ours_divided_by_theirs() -> None:
     assert figure.ratio("unheard of") is None
 
 
-def test_what_is_below_zero_has_no_ratio() -> None:
+def test_negative_values_have_no_ratio() -> None:
     assert Figure("a", -3.0, "%", peers={"other": 1.5}).ratio("other") is None
     assert Figure("a", 3.0, "%", peers={"other": -1.5}).ratio("other") is None
 
@@ -42,5 +42,5 @@ def test_what_is_below_zero_has_no_ratio() -> None:
     ("value", "shown"),
     [(0.0, "0"), (0.1234, "0.12"), (1.5, "1.50"), (12.34, "12.3"), (123.4, "123"), (98_765.4, "98,765")],
 )
-def test_numbers_show_what_matters(value: float, shown: str) -> None:
+def test_number_formatting(value: float, shown: str) -> None:
     assert number(value) == shown

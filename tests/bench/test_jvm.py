@@ -1,4 +1,4 @@
-"""What a JVM says of its heap, and sizes over time."""
+"""Parsing JVM heap reports, and sampling sizes over time."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ SAID = """\
 """
 
 
-def test_both_generations_count_and_nothing_else() -> None:
+def test_live_bytes_sum_both_heap_generations() -> None:
     assert live_bytes(SAID) == 3072 * 1024
 
 
-def test_what_cannot_be_told_is_left_out() -> None:
+def test_failed_size_samples_are_skipped() -> None:
     found: list[int | None] = [None, 5, 7]
     seen = threading.Event()
 

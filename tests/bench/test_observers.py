@@ -1,4 +1,4 @@
-"""Observers: a scraper really scrapes, in its turns alone; a browser that hangs is waited for no longer."""
+"""Observers: a scraper runs only in its turns, and a hung browser times out."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def stack_at(*urls: str) -> Stack:
     return cast(Stack, given)
 
 
-def test_a_scraper_scrapes_each_part_once_a_second() -> None:
+def test_a_scraper_scrapes_each_component_once_a_second() -> None:
     asked = 0
 
     class Counting:
@@ -49,18 +49,18 @@ def test_a_scraper_scrapes_each_part_once_a_second() -> None:
     assert asked in (2, 4)
 
 
-def test_one_that_reached_nobody_has_measured_nothing() -> None:
+def test_a_scraper_without_any_scrape_fails() -> None:
     with pytest.raises(RuntimeError, match="scraped"), scraping(stack_at()):
         pass
 
 
-def test_a_stack_without_a_console_has_none_open() -> None:
+def test_the_console_observer_needs_an_admin_server() -> None:
     with pytest.raises(RuntimeError, match="no admin server"), console_open(stack_at()):
         pass
 
 
 @pytest.mark.parametrize("script", ["import sys; sys.exit(1)", "import time; time.sleep(3_000)"])
-def test_a_browser_that_ends_or_hangs_is_told(script: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_dead_or_hung_browser_is_reported(script: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(observers, "_SECONDS_TO_ANSWER", 0.5)
     visitor = subprocess.Popen(
         [sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -72,7 +72,7 @@ def test_a_browser_that_ends_or_hangs_is_told(script: str, monkeypatch: pytest.M
     assert visitor.returncode
 
 
-def test_one_that_does_not_leave_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_browser_that_does_not_exit_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(observers, "_SECONDS_TO_LEAVE", 0.1)
     command = [sys.executable, "-c", "import time; time.sleep(3_000)"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as visitor:

@@ -15,7 +15,7 @@ def test_filters_are_distinct_valid_and_of_few_shapes() -> None:
     assert len({shape_of(filter) for filter in filters}) == 3  # none, +, #
 
 
-def test_records_are_as_the_contract_has_them() -> None:
+def test_records_match_the_contract() -> None:
     before, after = _value_around("n1")
     for filter in mixed_filters(20):
         assert before + filter.encode() + after == encode_value(SubscriptionRecord("c", filter, "n1"))

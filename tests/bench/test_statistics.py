@@ -1,4 +1,4 @@
-"""Percentiles are measured values; rollovers are told from batches by the commits alone."""
+"""Percentiles are measured values, and rollovers are identified by commit times."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def test_percentile_is_nearest_rank(percent: float, expected: float) -> None:
     assert percentile(range(1, 101), percent) == expected
 
 
-def test_a_share_that_floating_point_cannot_hold_takes_no_further_value() -> None:
+def test_float_rounding_does_not_raise_the_rank() -> None:
     assert percentile(range(1, 1001), 99.9) == 999
 
 
@@ -30,7 +30,7 @@ def test_percentile_is_a_value_that_enough_others_do_not_exceed(values: list[flo
 
 
 @given(FINITE)
-def test_median_lies_between(values: list[float]) -> None:
+def test_median_lies_between_min_and_max(values: list[float]) -> None:
     assert min(values) <= median(values) <= max(values)
 
 
@@ -44,7 +44,7 @@ def test_percentages_are_checked(percent: float) -> None:
         percentile([1.0], percent)
 
 
-def test_nothing_has_no_percentile_and_no_median() -> None:
+def test_empty_input_is_rejected() -> None:
     with pytest.raises(ValueError, match="at least one"):
         percentile([], 50)
     with pytest.raises(ValueError, match="at least one"):
@@ -68,11 +68,11 @@ def test_a_rollover_is_the_longest_latency_around_its_commit() -> None:
     assert [rollover.pause for rollover in found] == pytest.approx([1.0, 1.0])
 
 
-def test_a_rollover_that_the_run_saw_only_a_part_of_does_not_count() -> None:
+def test_a_partly_observed_rollover_is_ignored() -> None:
     assert around(run_with_pauses(), [0.5, 58.0, 200.0], before=1.5, after=3.0) == []
 
 
-def test_inside_is_all_that_was_sent_around_no_commit() -> None:
+def test_inside_excludes_samples_near_commits() -> None:
     latencies = inside(run_with_pauses(20.0), [20.3], before=1.5, after=3.0)
     assert set(latencies) == {0.002}
     assert len(latencies) == 600 - 46  # both ends of the window belong to it
@@ -82,5 +82,5 @@ def test_a_pause_without_a_commit_is_charged_to_the_batch() -> None:
     assert max(inside(run_with_pauses(20.0), [40.0], before=1.5, after=3.0)) == pytest.approx(1.0)
 
 
-def test_a_spread_is_that_of_the_middle_half() -> None:
+def test_spread_is_the_interquartile_range() -> None:
     assert spread([5.0, -1.0, 2.0, 1.0]) == "half of 4 turns between -1.0 and 2.0"

@@ -12,7 +12,7 @@ from bench.turns import COUNTED, FIRST_AFTER, SETTLE, Look, Turns, looks
 
 
 class Noted:
-    """An observer that notes what it is told."""
+    """An observer that records its calls."""
 
     processes: Mapping[str, int] = {}
 
@@ -30,7 +30,7 @@ class Noted:
 
 
 class Clock:
-    """A clock that goes when it is told to."""
+    """A manually advanced clock."""
 
     now = 100.0
 
@@ -38,7 +38,7 @@ class Clock:
         return self.now
 
 
-def test_every_second_turn_is_the_observers(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_observer_runs_every_second_turn(monkeypatch: pytest.MonkeyPatch) -> None:
     clock, observer = Clock(), Noted()
     monkeypatch.setattr(turns, "time", clock)
     schedule = Turns(observer, 2)
@@ -85,13 +85,13 @@ def test_a_turn_is_compared_with_the_mean_of_those_around_it() -> None:
     assert first.cores("browser") == pytest.approx(0.2)
 
 
-def test_turns_that_the_load_did_not_see_are_left_out() -> None:
+def test_turns_outside_the_recording_are_rejected() -> None:
     recorded = moments([(1_000, 1e-5)] * 3)
     turn = SETTLE + COUNTED
     begun_at = [number * turn - turn for number in range(7)]
     (look,) = looks(begun_at[1:4], recorded)
     assert isinstance(look, Look)
     with pytest.raises(RuntimeError, match="was not running"):
-        looks(begun_at[:3], recorded)  # it was not yet there in the first of them
+        looks(begun_at[:3], recorded)  # the load had not started in the first turn
     with pytest.raises(RuntimeError, match="was not running"):
-        looks(begun_at[2:], recorded)  # and no more in the third
+        looks(begun_at[2:], recorded)  # the load had ended by the third turn

@@ -1,4 +1,4 @@
-"""docs/metrics.md as data, and what a scrape gives in the same terms."""
+"""Parses docs/metrics.md and scrapes into comparable forms."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _LABEL = re.compile(r"`(\w+)`(?:: (?P<values>[\w, ]+))?")
 
 
 def page_metrics(part: str) -> dict[str, tuple[str, frozenset[str]]]:
-    """Of a part (the second word of its metrics' names), each metric's type and labels, as the page has them."""
+    """The documented type and labels of each metric of a component (the second word of the name)."""
     rows = _ROW.finditer((DOCS / "metrics.md").read_text("utf-8"))
     return {
         row["name"]: (row["type"], frozenset(found[1] for found in _LABEL.finditer(row["labels"])))
@@ -37,12 +37,12 @@ def page_label_values() -> dict[tuple[str, str], frozenset[str]]:
 
 
 def families(scrape: str) -> list[Metric]:
-    """What a scrape says, as Prometheus reads it."""
+    """Parse a scrape as Prometheus does."""
     return list(text_string_to_metric_families(scrape))
 
 
 def scraped_metrics(scrape: str, part: str) -> dict[str, tuple[str, frozenset[str]]]:
-    """The same of a scrape; of a metric without samples the labels are not known."""
+    """The scraped type and labels of each metric; labels are unknown without samples."""
     return {
         shown_name(family): (family.type, _labels(family))
         for family in families(scrape)

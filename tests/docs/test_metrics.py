@@ -1,7 +1,6 @@
-"""Alerts and dashboard: Prometheus' grammar, Grafana's model, and no name that docs/metrics.md does not have.
+"""Alerts and the dashboard are valid, and use only metrics from docs/metrics.md.
 
-That the page has what a scrape gives, and nothing else, is seen on running parts (tests/live/test_metrics.py), and for
-the administration here.
+The admin server's metrics are compared with that page here, the others in tests/live/test_metrics.py.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from tests.telemetry.scraping import served
 ALERTS = DOCS / "deploy" / "prometheus" / "alerts.yaml"
 DASHBOARD = DOCS / "deploy" / "grafana" / "sluicemq.json"
 FOREIGN = {"up", "process_cpu_seconds_total", "process_resident_memory_bytes"}
-"""What Prometheus itself and prometheus_client's process collector give."""
+"""Metrics from Prometheus itself and from prometheus_client's process collector."""
 
 
 def rules() -> list[dict[str, Any]]:
@@ -37,7 +36,7 @@ def dashboard() -> dict[str, Any]:
 
 
 def queries() -> Iterator[tuple[str, str]]:
-    """(panel, expression) of the dashboard; what Grafana fills in is filled in."""
+    """(panel, expression) of the dashboard, with Grafana's variables substituted."""
     for panel in dashboard()["panels"]:
         for target in panel.get("targets", ()):
             yield panel["title"], target["expr"].replace("$__rate_interval", "1m").replace("$instance", ".*")
@@ -72,32 +71,32 @@ def test_names_are_found_in_expressions() -> None:
 
 
 @pytest.mark.parametrize("rule", rules(), ids=lambda rule: rule["alert"])
-def test_alerts(rule: dict[str, Any]) -> None:
+def test_alerts_use_documented_metrics_and_labels(rule: dict[str, Any]) -> None:
     assert names_in(rule["expr"]) <= known_names()
     assert rule.keys() <= {"alert", "expr", "for", "labels", "annotations"}
     assert rule["labels"]["severity"] in ("warning", "critical")
     assert rule["annotations"].keys() == {"summary", "description"}
     if "for" in rule:
         promql_parser.parse_duration(rule["for"])
-    # What the texts show, the expression's result must have.
+    # Labels used in annotations must be in the expression's result.
     shown = set(re.findall(r"\$labels\.(\w+)", " ".join(rule["annotations"].values())))
     aggregated = re.search(r"(?:by|without) \(([^)]*)\)", rule["expr"])
     if aggregated and "by (" in rule["expr"]:
         assert shown <= set(aggregated[1].split(", "))
 
 
-def test_alerts_have_names_of_their_own() -> None:
+def test_alert_names_are_unique() -> None:
     names = [rule["alert"] for rule in rules()]
     assert len(set(names)) == len(names)
 
 
 @pytest.mark.parametrize(("panel", "expression"), list(queries()))
-def test_each_query_of_the_dashboard(panel: str, expression: str) -> None:
+def test_dashboard_queries_use_documented_metrics(panel: str, expression: str) -> None:
     assert names_in(expression) <= known_names(), panel
 
 
-def test_grafana_takes_the_dashboard() -> None:
-    """Its model reads all of it, and gives all of it back: what it does not know it would leave out."""
+def test_the_dashboard_round_trips_through_the_grafana_model() -> None:
+    """The model drops unknown fields, so a round trip reveals them."""
     ours = dashboard()
     theirs = json.loads(JSONEncoder().encode(Dashboard.from_json(ours)))
     assert lost(ours, theirs) == []
@@ -105,7 +104,7 @@ def test_grafana_takes_the_dashboard() -> None:
     assert len(set(ids)) == len(ids)
 
 
-def test_the_dashboard_shows_every_part() -> None:
+def test_the_dashboard_shows_every_component() -> None:
     names = {name.split("_")[1] for _, expression in queries() for name in names_in(expression)}
     assert names >= {"gateway", "router", "sink", "admin", "health"}
 
@@ -120,7 +119,7 @@ def test_no_two_panels_overlap() -> None:
         taken |= cells
 
 
-def test_what_the_administration_tells() -> None:
+def test_admin_metrics_match_the_documentation() -> None:
     metrics = ApiMetrics()
     metrics.answered("GET", "/api/v1/users", 200, 0.01)
     with served(metrics.registry, {}) as scrape:
@@ -128,11 +127,11 @@ def test_what_the_administration_tells() -> None:
 
 
 def lost(ours: Any, theirs: Any, where: str = "") -> list[str]:
-    """Where in a document something is missing, or other."""
+    """The paths at which a document has missing or different values."""
     if isinstance(ours, dict):
         if not isinstance(theirs, dict):
             return [where]
-        # Grafana leaves out what is empty, or as it is by default.
+        # Grafana omits empty and default values.
         return [
             place
             for key, value in ours.items()

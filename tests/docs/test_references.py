@@ -26,21 +26,21 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-def test_links(page):
+def test_links_resolve(page):
     for target, anchor in re.findall(r"\]\(([^)#:]*)(?:#([^)]*))?\)", page.read_text("utf-8")):
         linked = page.parent / target if target else page
         assert linked.exists()
         assert not anchor or anchor in anchors(linked)
 
 
-def test_commands(page, commands):
+def test_cited_commands_exist(page, commands):
     for name, subcommand in re.findall(r"`sluicemq ([a-z]+)(?: ([a-z][a-z-]*))?", page.read_text("utf-8")):
         assert name in commands
         if subcommand and hasattr(commands[name], "commands"):
             assert subcommand in commands[name].commands
 
 
-def test_tests(page):
+def test_cited_tests_exist(page):
     named = set(re.findall(r"`(?:tests/)?([\w/]+\.py)::(test_\w+)`", page.read_text("utf-8")))
     missing = [
         (file, test)

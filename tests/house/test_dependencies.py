@@ -1,6 +1,6 @@
-"""What setup.cfg asks for: what is imported, within bounds on both sides, and all of it here.
+"""setup.cfg declares every import, with lower and upper bounds that the installed versions meet.
 
-It needs no network, so that it can fail wherever `make check` runs; `make audit` asks for known holes.
+These checks run offline; `make audit` looks for known vulnerabilities.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ROOMS = (
     "telemetry",
     "admin",
 )
-"""What users run; bench and tests may use more."""
+"""The runtime packages; bench and tests may import more."""
 _UPPER, _LOWER = {"<", "<=", "=="}, {">=", "=="}
 
 
@@ -61,7 +61,7 @@ def _all() -> list[Requirement]:
 
 
 def _imported(file: Path) -> set[str]:
-    """The top names of what a file imports, at its top or within."""
+    """The top-level modules that a file imports, including nested imports."""
     found: set[str] = set()
     for node in ast.walk(ast.parse(file.read_text("utf-8"))):
         if isinstance(node, ast.Import):
@@ -72,21 +72,21 @@ def _imported(file: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("one", _runtime(), ids=lambda one: one.name)
-def test_each_has_bounds(one: Requirement) -> None:
-    """Below it nobody has tried it; above it may do something else, or be somebody else's."""
+def test_requirements_have_lower_and_upper_bounds(one: Requirement) -> None:
+    """Older versions are untested, and newer ones may change behaviour or owner."""
     operators = {specifier.operator for specifier in one.specifier}
     assert operators & _LOWER
     assert operators & _UPPER
 
 
 @pytest.mark.parametrize("one", _all(), ids=str)
-def test_each_comes_from_the_registry_and_is_here(one: Requirement) -> None:
+def test_requirements_are_installed_and_have_no_url(one: Requirement) -> None:
     assert one.url is None
     assert version(one.name) in one.specifier
 
 
-def test_nothing_is_imported_that_is_not_asked_for() -> None:
-    """What comes along with something else may be gone with its next version, or be replaced."""
+def test_every_import_is_a_declared_dependency() -> None:
+    """A transitive dependency may disappear with any upgrade."""
     asked = {canonicalize_name(one.name) for one in _runtime()}
     owners = packages_distributions()
     unasked: dict[str, str] = {}
@@ -95,5 +95,5 @@ def test_nothing_is_imported_that_is_not_asked_for() -> None:
             for name in _imported(file) - set(ROOMS) - sys.stdlib_module_names:
                 if not {canonicalize_name(owner) for owner in owners.get(name, [])} & asked:
                     unasked[name] = str(file.relative_to(ROOT))
-    # The demo says in one sentence which extra is missing; py4j is a part of Spark, whose version is fixed.
+    # The demo reports its missing extra itself; py4j comes with Spark, whose version is pinned.
     assert unasked.keys() <= {"vega_datasets", "py4j"}, unasked

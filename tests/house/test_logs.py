@@ -1,4 +1,4 @@
-"""No logger is given what must not stand in a log."""
+"""No payload or secret is passed to a logger."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _SECRET = {
 
 
 def logged(tree: ast.AST) -> Iterator[tuple[int, str]]:
-    """(line, name) of all that loggers are given, within f-strings and calls too."""
+    """(line, name) of every name passed to a logger, including within f-strings and calls."""
     for node in ast.walk(tree):
         if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
             continue
@@ -53,13 +53,13 @@ def logged(tree: ast.AST) -> Iterator[tuple[int, str]]:
                         yield node.lineno, part.id
 
 
-def test_what_is_given_is_found() -> None:
+def test_the_scanner_finds_logged_names() -> None:
     tree = ast.parse('log.warning("%s", packet.payload, extra={"a": f"{token}"})')
     assert {name for _, name in logged(tree)} >= {"payload", "token"}
 
 
 @pytest.mark.parametrize("room", ROOMS)
-def test_no_payload_password_or_token(room: str) -> None:
+def test_no_payload_password_or_token_is_logged(room: str) -> None:
     found = [
         (str(file.relative_to(ROOT)), line, name)
         for file in (ROOT / room).rglob("*.py")

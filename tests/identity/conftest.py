@@ -12,7 +12,7 @@ from tests.stores.servers import StoreServer, running
 
 
 class Clock:
-    """A clock that a test moves."""
+    """A manually advanced clock."""
 
     now = 1_700_000_000.0
 

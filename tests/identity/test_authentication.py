@@ -98,7 +98,7 @@ async def scram(
     return end
 
 
-async def test_each_client_is_let_in_by_the_provider_that_knows_it(chain: Chain, fleet: Issued) -> None:
+async def test_each_client_is_accepted_by_its_provider(chain: Chain, fleet: Issued) -> None:
     token = jwt.encode({"sub": "tim", "exp": int(time.time()) + 60}, SECRET).encode()
     sensor = fleet.issue("sensor-1").chain
     assert await who(chain, ConnectAttempt("c", certificates=sensor)) == "x509:fleet"
@@ -143,7 +143,7 @@ async def test_known_and_unknown_users_have_challenges_of_the_same_form(chain: C
     assert (salt_length, iterations) == (2 + 44, f"i={SCRAM_ITERATIONS}")
 
 
-async def test_changes_count_from_the_next_connect_on(
+async def test_changes_apply_from_the_next_connect(
     chain: Chain, stored: StoredCredentials, fleet: Issued
 ) -> None:
     attempt = ConnectAttempt("c", certificates=fleet.issue("sensor-1").chain)
@@ -158,7 +158,7 @@ async def test_changes_count_from_the_next_connect_on(
     assert isinstance(await scram(chain, "bob", "bob's"), Failure)
 
 
-async def test_a_user_name_that_credentials_do_not_name_is_not_proven(chain: Chain) -> None:
+async def test_a_user_name_absent_from_credentials_is_not_verified(chain: Chain) -> None:
     answer = await chain.authenticate(ConnectAttempt("panel", "boss", b"panel's"))
     assert isinstance(answer, Success)
     assert answer.username == ""
@@ -207,7 +207,7 @@ async def test_a_password_whose_client_has_gone_is_not_checked() -> None:
     assert gate.asked == ["first", "last"]
 
 
-async def test_no_more_wait_than_there_is_room_for() -> None:
+async def test_the_wait_queue_is_bounded() -> None:
     gate = Gate()
     provider = BasicInThreads(gate, threads=1, max_waiting=2)
     waiting = [asyncio.create_task(provider.authenticate(ConnectAttempt(name))) for name in ("one", "two")]

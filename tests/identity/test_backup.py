@@ -27,9 +27,7 @@ def fill(database: Database, numbers: range) -> None:
         credentials.add(BasicCredentials(name=f"c{number}", client_id=f"d{number}"))
 
 
-def test_a_file_is_copied_while_it_is_used_and_put_back(
-    tmp_path: Path, open_it: Callable[[str], Database]
-) -> None:
+def test_sqlite_online_backup_and_restore(tmp_path: Path, open_it: Callable[[str], Database]) -> None:
     file, copy = tmp_path / "identity.db", tmp_path / "copy.db"
     database = open_it(f"sqlite:///{file}")
     fill(database, range(COPIED))
@@ -41,7 +39,7 @@ def test_a_file_is_copied_while_it_is_used_and_put_back(
     StoredCredentials(database).remove("c0")
     database.close()
 
-    # The file is lost, and what belonged to it lies about: it must not be taken for the copy's.
+    # The database is lost but its sidecar files remain; they must not be applied to the backup.
     file.write_bytes(b"lost")
     Path(f"{file}-wal").write_bytes(b"of another file")
     for name in ("", "-wal", "-shm"):
@@ -56,7 +54,7 @@ def test_a_file_is_copied_while_it_is_used_and_put_back(
 
 
 @pytest.mark.parametrize("server", ["postgresql"], indirect=True)
-def test_a_dump_of_postgresql_is_put_back(server: StoreServer, open_it: Callable[[str], Database]) -> None:
+def test_postgresql_dump_and_restore(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     programs = postgres_programs()
     before, after = server.fresh()["url"], server.fresh()["url"]
     database = open_it(before)

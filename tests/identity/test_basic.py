@@ -60,7 +60,7 @@ def stored(database: Database) -> StoredCredentials:
 
 
 def who(provider: BasicProvider, client_id: str, username: str | None, password: bytes | None) -> str:
-    """The answer in short."""
+    """A short form of the result."""
     answer = provider.authenticate(client_id, username, password)
     return answer.who if isinstance(answer, Success) else type(answer).__name__
 
@@ -93,7 +93,7 @@ def test_success(stored: StoredCredentials) -> None:
         ("u", "c", b"by-both", "Skipped"),
     ],
 )
-def test_who_is_let_in(
+def test_credential_matching(
     stored: StoredCredentials, client_id: str, username: str | None, password: bytes | None, expected: str
 ) -> None:
     assert who(BasicProvider(stored), client_id, username, password) == expected
@@ -106,7 +106,7 @@ def test_credentials_without_password(stored: StoredCredentials) -> None:
     assert who(provider, "x", "guest", b"whatever") == "basic:open"
 
 
-def test_a_password_that_was_right_costs_no_second_check(stored: StoredCredentials, checks: Checks) -> None:
+def test_a_verified_password_is_cached(stored: StoredCredentials, checks: Checks) -> None:
     provider = BasicProvider(stored)
     for _ in range(3):
         assert who(provider, "c", None, b"by-id") == "basic:by-id"
@@ -116,7 +116,7 @@ def test_a_password_that_was_right_costs_no_second_check(stored: StoredCredentia
     assert checks.count == 4
 
 
-def test_any_change_asks_anew(stored: StoredCredentials, checks: Checks) -> None:
+def test_any_change_invalidates_the_cache(stored: StoredCredentials, checks: Checks) -> None:
     provider = BasicProvider(stored)
     who(provider, "c", None, b"by-id")
     stored.add(X509Credentials(name="x", common_name="x"))
@@ -124,7 +124,7 @@ def test_any_change_asks_anew(stored: StoredCredentials, checks: Checks) -> None
     assert checks.count == 2
 
 
-def test_another_password_and_removal_count_at_once(stored: StoredCredentials) -> None:
+def test_password_change_and_removal_apply_immediately(stored: StoredCredentials) -> None:
     provider = BasicProvider(stored)
     assert who(provider, "c", None, b"by-id") == "basic:by-id"
     stored.put([BasicCredentials(name="by-id", client_id="c", password_hash=hash_password(b"another"))])
@@ -134,7 +134,7 @@ def test_another_password_and_removal_count_at_once(stored: StoredCredentials) -
     assert who(provider, "c", None, b"another") == "Skipped"
 
 
-def test_other_rules_count_at_once(stored: StoredCredentials) -> None:
+def test_rule_changes_apply_immediately(stored: StoredCredentials) -> None:
     provider = BasicProvider(stored)
     provider.authenticate("c", None, b"by-id")
     stored.change_rules({"by-id": lambda _: Rules(("new",), ())})
@@ -143,13 +143,15 @@ def test_other_rules_count_at_once(stored: StoredCredentials) -> None:
     assert answer.rules == Rules(("new",), ())
 
 
-def test_one_clients_right_password_is_not_anothers(stored: StoredCredentials) -> None:
+def test_a_cached_password_is_not_valid_for_another_client(stored: StoredCredentials) -> None:
     provider = BasicProvider(stored)
     assert who(provider, "c", None, b"by-id") == "basic:by-id"
     assert who(provider, "x", "u", b"by-id") == "Failure"
 
 
-def test_who_is_unknown_costs_as_much_as_a_wrong_password(stored: StoredCredentials, checks: Checks) -> None:
+def test_an_unknown_client_costs_as_much_as_a_wrong_password(
+    stored: StoredCredentials, checks: Checks
+) -> None:
     assert who(BasicProvider(stored), "x", "y", b"p") == "Skipped"
     assert (checks.count, checks.spent) == (0, 1)
     assert who(BasicProvider(stored), "x", "y", None) == "Skipped"
@@ -169,7 +171,7 @@ def test_no_secret_is_shown(stored: StoredCredentials, caplog: pytest.LogCapture
 
 
 class TestVerifiedPasswords:
-    def test_for_a_time(self, clock: Clock) -> None:
+    def test_entries_expire(self, clock: Clock) -> None:
         verified = VerifiedPasswords(ttl_seconds=10, clock=clock)
         assert not verified.knows(1, "h", b"p")
         verified.add(1, "h", b"p")
@@ -179,7 +181,7 @@ class TestVerifiedPasswords:
         assert not verified.knows(1, "h", b"p")
         assert len(verified) == 0
 
-    def test_being_asked_does_not_make_it_longer(self, clock: Clock) -> None:
+    def test_lookups_do_not_extend_the_ttl(self, clock: Clock) -> None:
         verified = VerifiedPasswords(ttl_seconds=10, clock=clock)
         verified.knows(1, "h", b"p")
         verified.add(1, "h", b"p")
@@ -188,14 +190,14 @@ class TestVerifiedPasswords:
             known = verified.knows(1, "h", b"p")
         assert not known
 
-    def test_hash_and_password_count(self) -> None:
+    def test_hash_and_password_must_both_match(self) -> None:
         verified = VerifiedPasswords()
         verified.knows(1, "h", b"p")
         verified.add(1, "h", b"p")
         for password_hash, password in (("h", b"q"), ("g", b"p"), ("hp", b""), ("", b"hp")):
             assert not verified.knows(1, password_hash, password)
 
-    def test_bounded(self) -> None:
+    def test_size_is_bounded(self) -> None:
         verified = VerifiedPasswords(limit=3)
         verified.knows(1, "h", b"")
         for number in range(9):
@@ -204,7 +206,7 @@ class TestVerifiedPasswords:
         assert verified.knows(1, "h", b"8")
         assert not verified.knows(1, "h", b"5")
 
-    def test_another_revision_forgets_all(self) -> None:
+    def test_a_new_revision_clears_the_cache(self) -> None:
         verified = VerifiedPasswords()
         verified.knows(1, "h", b"p")
         verified.add(1, "h", b"p")
@@ -212,5 +214,5 @@ class TestVerifiedPasswords:
         verified.add(1, "h", b"p")  # checked before the change that has been seen meanwhile
         assert not verified.knows(2, "h", b"p")
 
-    def test_each_has_a_secret_of_its_own(self) -> None:
+    def test_each_cache_has_its_own_secret(self) -> None:
         assert VerifiedPasswords()._key("h", b"p") != VerifiedPasswords()._key("h", b"p")

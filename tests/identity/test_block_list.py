@@ -37,7 +37,7 @@ def found(block: Block, client_id: str = "c", username: str | None = "u", addres
         (Block(ID, "c", is_pattern=True, expires_at_ms=1_000), False),
     ],
 )
-def test_who_is_kept_out(block: Block, kept_out: bool | None) -> None:
+def test_block_matching(block: Block, kept_out: bool | None) -> None:
     if kept_out is None:
         with pytest.raises(InvalidError, match="empty"):
             block.checked()
@@ -50,7 +50,7 @@ def test_without_user_name() -> None:
     assert not found(Block(USER, "None"), username=None)
 
 
-def test_addresses_have_one_form() -> None:
+def test_addresses_are_normalized() -> None:
     assert found(Block(ADDRESS, "2001:DB8:0::1"), address="2001:db8::1")
     assert found(Block(ADDRESS, "192.0.2.7"), address="::ffff:192.0.2.7")
     assert plain_address("localhost") is None
@@ -73,7 +73,7 @@ def test_invalid_input_is_rejected(block: Block, said: str) -> None:
         block.checked()
 
 
-def test_an_exact_entry_before_a_pattern() -> None:
+def test_an_exact_entry_takes_precedence_over_a_pattern() -> None:
     blocks = BlockList([Block(ID, ".*", is_pattern=True, reason="all"), Block(USER, "u", reason="this one")])
     kept_out = blocks.find("c", "u", "a", 0)
     assert kept_out is not None

@@ -35,7 +35,7 @@ class Scripted:
         self.is_closed = True
 
 
-async def test_without_providers_everybody_is_a_device_that_may_do_everything() -> None:
+async def test_without_providers_every_client_is_an_unrestricted_device() -> None:
     chain = Chain()
     assert chain.is_open
     assert await chain.authenticate(ATTEMPT) == Success(ClientType.DEVICE, Rules(), "open")
@@ -53,19 +53,19 @@ async def test_the_first_success_wins() -> None:
 
 
 @pytest.mark.parametrize("is_temporary", [False, True])
-async def test_a_failure_ends_it(is_temporary: bool) -> None:
+async def test_a_failure_ends_the_chain(is_temporary: bool) -> None:
     one, two = Scripted("one", Failure("wrong", is_temporary)), Scripted("two", SUCCESS)
     assert await Chain([one, two]).authenticate(ATTEMPT) == Failure("one: wrong", is_temporary)
     assert two.asked == 0
 
 
-async def test_whom_all_have_skipped_is_turned_away() -> None:
+async def test_a_client_skipped_by_all_providers_is_rejected() -> None:
     chain = Chain([Scripted("one", Skipped("no token")), Scripted("two", Skipped("no certificate"))])
     assert not chain.is_open
     assert await chain.authenticate(ATTEMPT) == Failure("one: no token; two: no certificate")
 
 
-async def test_a_provider_that_breaks_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_provider_exception_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
     one, two = Scripted("one", RuntimeError("a bug")), Scripted("two", SUCCESS)
     answer = await Chain([one, two]).authenticate(ATTEMPT)
     assert answer == Failure("one: internal error", is_temporary=True)
@@ -73,7 +73,7 @@ async def test_a_provider_that_breaks_is_a_failure(caplog: pytest.LogCaptureFixt
     assert "a bug" in caplog.text
 
 
-async def test_a_method_is_for_the_provider_that_knows_it() -> None:
+async def test_a_method_goes_to_the_provider_that_supports_it() -> None:
     class Nobody:
         def scram(self, username: str) -> ScramCredentials | None:  # noqa: ARG002
             return None
@@ -88,7 +88,7 @@ async def test_a_method_is_for_the_provider_that_knows_it() -> None:
         assert chain.new_conversation(method, ATTEMPT) is None
 
 
-async def test_a_conversation_that_breaks_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
+async def test_an_exception_in_enhanced_authentication_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
     class Broken:
         def scram(self, username: str) -> ScramCredentials | None:
             raise RuntimeError(f"a bug with {username}")
@@ -104,7 +104,7 @@ async def test_a_conversation_that_breaks_is_a_failure(caplog: pytest.LogCapture
     assert "a bug with ann" in caplog.text
 
 
-async def test_all_are_closed() -> None:
+async def test_all_providers_are_closed() -> None:
     providers = [Scripted("one", SUCCESS), Scripted("two", SUCCESS)]
     await Chain(providers).close()
     assert all(each.is_closed for each in providers)

@@ -59,5 +59,5 @@ def test_an_exact_common_name_is_no_pattern() -> None:
         (ScramCredentials(name="a", username="u", verifiers=VERIFIERS, rules=BOTH), {"${clientid}"}),
     ],
 )
-def test_which_names_are_not_proven(credentials: Credentials, unproven: set[str]) -> None:
+def test_unverified_placeholders(credentials: Credentials, unproven: set[str]) -> None:
     assert unproven_placeholders(credentials) == unproven

@@ -22,7 +22,7 @@ def read(*lines: str) -> list[Credentials]:
     return read_credentials(io.StringIO("\n".join(lines), newline=""))
 
 
-def test_with_the_columns_that_users_of_tbmq_know() -> None:
+def test_tbmq_columns_are_accepted() -> None:
     first, second = read(
         "Name,Client type,Client ID,Username,Password,Sub auth rule patterns,Pub auth rule patterns,Description",
         f"Sensor,DEVICE,sensor-01,user-01,{SECRET},sensors/1/data;sensors/all/.*,sensors/1/cmd,a sensor",

@@ -63,7 +63,7 @@ def test_no_password_is_shown(url: str, without: str) -> None:
         ("postgresql:me:s3cr@h", "must begin with"),
     ],
 )
-def test_a_url_that_names_no_database_is_refused_in_one_sentence(url: str, said: str) -> None:
+def test_an_invalid_url_is_rejected(url: str, said: str) -> None:
     with pytest.raises(DatabaseUrlError, match=said) as caught:
         open_database(url)
     assert "\n" not in str(caught.value)
@@ -71,7 +71,7 @@ def test_a_url_that_names_no_database_is_refused_in_one_sentence(url: str, said:
     assert caught.value.__cause__ is None or SECRET not in str(caught.value.__cause__)
 
 
-def test_a_server_that_is_not_there() -> None:
+def test_an_unreachable_server_is_reported_without_the_password() -> None:
     with pytest.raises(
         DatabaseUnavailableError, match=r"postgresql://me:\*\*\*@127.0.0.1.*cannot be used"
     ) as caught:
@@ -80,14 +80,14 @@ def test_a_server_that_is_not_there() -> None:
     assert SECRET not in str(caught.value)
 
 
-def test_what_is_no_database(tmp_path: Path) -> None:
+def test_a_non_database_file_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "identity.db").write_text("no database at all, but long enough to be taken for one" * 9)
     with pytest.raises(DatabaseUnavailableError, match="not a database"):
         open_database(f"sqlite:///{tmp_path}/identity.db")
 
 
 @pytest.mark.parametrize("mask", [0o000, 0o022, 0o077])
-def test_the_files_are_the_owners(tmp_path: Path, mask: int) -> None:
+def test_files_are_private_to_the_owner(tmp_path: Path, mask: int) -> None:
     before = os.umask(mask)
     try:
         database = open_database(f"sqlite:///{tmp_path}/identity.db")
@@ -101,7 +101,7 @@ def test_the_files_are_the_owners(tmp_path: Path, mask: int) -> None:
     assert set(modes.values()) == {0o600}
 
 
-def test_an_older_file_becomes_the_owners(tmp_path: Path, open_it: Callable[[str], Database]) -> None:
+def test_an_existing_file_is_made_private(tmp_path: Path, open_it: Callable[[str], Database]) -> None:
     path = tmp_path / "identity.db"
     path.touch(0o666)
     path.chmod(0o644)
@@ -139,7 +139,7 @@ def test_revisions(both: Database) -> None:
     assert both.revisions() == dict.fromkeys(Group, 0) | {Group.USERS: 2}
 
 
-def test_who_sees_a_revision_sees_the_change(both: Database) -> None:
+def test_a_visible_revision_implies_a_visible_change(both: Database) -> None:
     """A change that began first and is not done holds up the second, so no revision is ever overtaken."""
     order: list[int] = []
     begun = threading.Event()
@@ -160,7 +160,7 @@ def test_who_sees_a_revision_sees_the_change(both: Database) -> None:
     assert both.revisions()[Group.USERS] == 2
 
 
-def test_migrations_make_what_the_models_say(server: StoreServer, open_it: Callable[[str], Database]) -> None:
+def test_migrations_match_the_models(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     url = server.fresh()["url"]
     open_it(url)
     parsed = make_url(url)
@@ -183,7 +183,7 @@ def test_a_store_of_sessions_may_be_in_the_same_database(
     assert database.revisions()
 
 
-def test_many_open_at_once(server: StoreServer, open_it: Callable[[str], Database]) -> None:
+def test_concurrent_opens(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     url = server.fresh()["url"]
     errors: list[Exception] = []
 
@@ -201,7 +201,7 @@ def test_many_open_at_once(server: StoreServer, open_it: Callable[[str], Databas
     assert not errors
 
 
-def test_what_goes_wrong_is_told_without_the_statement(database: Database, tmp_path: Path) -> None:
+def test_errors_omit_the_sql_statement(database: Database, tmp_path: Path) -> None:
     database.close()
     (tmp_path / "identity.db").unlink()
     with sqlite3.connect(tmp_path / "identity.db") as other:

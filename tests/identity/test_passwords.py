@@ -14,7 +14,7 @@ from identity.errors import InvalidError
 from identity.passwords import SCRAM_MECHANISMS, hash_password, is_password, scram_verifiers
 
 
-def test_a_hash_is_of_its_password() -> None:
+def test_a_hash_verifies_only_its_password() -> None:
     first, second = hash_password(b"p\xff\0"), hash_password(b"p\xff\0")
     assert first != second
     assert first.startswith("$argon2id$v=19$m=19456,t=2,p=1$")
@@ -27,7 +27,7 @@ def test_a_hash_is_of_its_password() -> None:
 @pytest.mark.parametrize(
     "stored", ["", "p", "$argon2id$", "$2b$12$x", "$argon2id$v=19$m=8,t=1,p=1$c29tZXNhbHQ$"]
 )
-def test_what_is_no_hash_is_nobodys(stored: str) -> None:
+def test_a_malformed_hash_matches_no_password(stored: str) -> None:
     assert not is_password(b"p", stored)
 
 
@@ -38,7 +38,7 @@ def test_hashes_of_other_costs_can_be_checked() -> None:
 
 
 @pytest.mark.parametrize("mechanism", SCRAM_MECHANISMS)
-def test_a_verifier_is_of_its_password(mechanism: str) -> None:
+def test_scram_keys_are_derived_from_the_password(mechanism: str) -> None:
     verifier = scram_verifiers("pencil")[mechanism]
     digest = "sha256" if mechanism.endswith("256") else "sha512"
     salted = hashlib.pbkdf2_hmac(digest, b"pencil", verifier.salt, verifier.iterations)
@@ -50,7 +50,7 @@ def test_a_verifier_is_of_its_password(mechanism: str) -> None:
 
 
 @pytest.mark.parametrize("mechanism", SCRAM_MECHANISMS)
-def test_a_client_can_log_in_by_it(mechanism: str) -> None:
+def test_a_scram_client_authenticates_against_the_verifier(mechanism: str) -> None:
     verifier = scram_verifiers("pencil")[mechanism]
     stored = (verifier.salt, verifier.stored_key, verifier.server_key, verifier.iterations)
     server = ScramMechanism(mechanism).make_server(lambda _: stored)
@@ -67,7 +67,7 @@ def test_salts_differ() -> None:
 
 
 @pytest.mark.parametrize("password", ["", "bell\u0007here"])
-def test_passwords_that_cannot_be(password: str) -> None:
+def test_invalid_passwords_are_rejected(password: str) -> None:
     with pytest.raises(InvalidError) as caught:
         scram_verifiers(password)
     assert "bell" not in str(caught.value)

@@ -40,7 +40,7 @@ NAMES = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"
         "é/漢",
     ],
 )
-def test_what_can_be(pattern: str) -> None:
+def test_valid_patterns_are_accepted(pattern: str) -> None:
     check_pattern(pattern)
     assert "".join(text for _, text in parts(pattern)) == pattern
 
@@ -73,7 +73,7 @@ def test_invalid_input_is_rejected(pattern: str, said: str, capfd: pytest.Captur
     assert capfd.readouterr().err == ""
 
 
-def test_placeholders_can_be_without_meaning() -> None:
+def test_placeholders_can_be_disallowed() -> None:
     with pytest.raises(InvalidError, match="not supported here"):
         check_pattern("a${clientid}", placeholders=False)
     check_pattern("a.*", placeholders=False)
@@ -98,12 +98,12 @@ def test_the_whole_text_is_matched(pattern: str, text: str, matched: bool) -> No
     assert matches(pattern, text) is matched
 
 
-def test_which_placeholders() -> None:
+def test_escaped_placeholders_are_not_listed() -> None:
     assert placeholders_of(r"a/${clientid}/\${username}") == {"${clientid}"}
 
 
 @given(NAMES)
-def test_a_name_means_itself(name: str) -> None:
+def test_a_substituted_name_matches_itself(name: str) -> None:
     filled = fill("a/${clientid}/b", name, None)
     if filled is None:
         assert not stays_within_level(name)
@@ -112,7 +112,7 @@ def test_a_name_means_itself(name: str) -> None:
 
 
 @given(NAMES, NAMES)
-def test_a_name_means_nothing_but_itself(name: str, other: str) -> None:
+def test_a_substituted_name_matches_only_itself(name: str, other: str) -> None:
     for pattern in ("a/${username}/b", "(?i)a/${username}/b", "a/(${username}){1}/b"):
         filled = fill(pattern, "c", name)
         if filled is not None:
@@ -140,7 +140,7 @@ def test_a_name_means_nothing_but_itself(name: str, other: str) -> None:
         "a)|.*|(?:b",
     ],
 )
-def test_a_name_that_looks_like_a_pattern(name: str) -> None:
+def test_regex_syntax_in_a_name_is_escaped(name: str) -> None:
     filled = fill("a/${clientid}", name, None) or "(never)"
     assert not matches(filled, "a/b")
     assert not matches(filled, "b")
@@ -153,21 +153,21 @@ def test_a_name_that_would_leave_its_level_matches_nothing(name: str | None) -> 
     assert fill("a/b/.*", "c", name) is not None
 
 
-def test_names_do_not_bring_placeholders_of_their_own() -> None:
+def test_placeholders_in_names_are_not_expanded() -> None:
     filled = fill("a/${clientid}/${username}", "b${username}", "c")
     assert filled is not None
     assert matches(filled, "a/b${username}/c")
     assert not matches(filled, "a/bc/c")
 
 
-def test_what_follows_a_placeholder_is_for_all_of_it() -> None:
+def test_a_quantifier_applies_to_the_whole_placeholder() -> None:
     filled = fill("a/${clientid}*", "xy", None)
     assert filled is not None
     assert matches(filled, "a/xyxy")
     assert not matches(filled, "a/xyy")
 
 
-def test_a_name_without_end_matches_nothing() -> None:
+def test_an_oversized_pattern_matches_nothing() -> None:
     filled = fill("${clientid}" * 20, "x" * 60_000, None)
     assert filled is not None
     with pytest.raises(re2.error):

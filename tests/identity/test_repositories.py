@@ -1,4 +1,4 @@
-"""What the repositories promise, on SQLite and on PostgreSQL."""
+"""The repositories, on SQLite and on PostgreSQL."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def credentials(both: Database) -> StoredCredentials:
 
 class TestCredentials:
     @pytest.mark.parametrize("given", ALL_KINDS, ids=lambda one: one.name)
-    def test_each_kind_comes_back_as_it_was(self, credentials: StoredCredentials, given: Credentials) -> None:
+    def test_each_kind_round_trips(self, credentials: StoredCredentials, given: Credentials) -> None:
         stored = credentials.add(given)
         assert replace(stored, id=None, revision=0) == given
         assert stored.id is not None
@@ -88,7 +88,7 @@ class TestCredentials:
         assert found.verifiers == VERIFIERS
         assert credentials.scram("v") is None
 
-    def test_one_name_one_client(self, credentials: StoredCredentials) -> None:
+    def test_duplicate_names_and_clients_are_rejected(self, credentials: StoredCredentials) -> None:
         credentials.add(BasicCredentials(name="a", client_id="c", password_hash=HASH))
         revision = credentials.revision()
         for again in (
@@ -119,7 +119,7 @@ class TestCredentials:
         assert changed.rules == Rules(("x",), None)
         assert credentials.basic("d", None)[0] == seen[4]
 
-    def test_what_fails_raises_no_revision(self, credentials: StoredCredentials) -> None:
+    def test_a_failed_change_keeps_the_revision(self, credentials: StoredCredentials) -> None:
         credentials.add(X509Credentials(name="x", common_name="cn"))
         revision = credentials.revision()
         with pytest.raises(EntryNotFoundError):
@@ -147,14 +147,14 @@ class TestCredentials:
         assert (stored.client_id, stored.password_hash) == ("d", HASH)
         assert credentials.put([BasicCredentials(name="b", client_id="b")], allow_no_password=True) == (1, 0)
 
-    def test_ids_are_never_given_twice(self, credentials: StoredCredentials) -> None:
+    def test_ids_are_never_reused(self, credentials: StoredCredentials) -> None:
         first = credentials.add(X509Credentials(name="x", common_name="cn"))
         credentials.remove("x")
         second = credentials.add(X509Credentials(name="x", common_name="cn"))
         assert second.id != first.id
         assert credentials.by_ids([first.id or 0]) == {}
 
-    def test_writers_at_once(self, both: Database, credentials: StoredCredentials) -> None:
+    def test_concurrent_writers(self, both: Database, credentials: StoredCredentials) -> None:
         errors: list[Exception] = []
 
         def write(writer: int) -> None:
@@ -181,14 +181,14 @@ class TestCredentials:
 
 
 class TestUsers:
-    def test_nobody_at_first(self, both: Database) -> None:
+    def test_there_is_no_default_user(self, both: Database) -> None:
         users = Users(both)
         assert users.count() == 0
         assert users.list() == []
         for password in ("", "admin", "sysadmin", "public"):
             assert users.authenticate("admin", password) is None
 
-    def test_from_first_to_last(self, both: Database, clock: Clock) -> None:
+    def test_lifecycle(self, both: Database, clock: Clock) -> None:
         users = Users(both)
         revision = both.revisions()[Group.USERS]
         user = users.add("ann", "first-pässword")
@@ -222,7 +222,7 @@ class TestUsers:
         with pytest.raises(EntryNotFoundError):
             users.set_role("bob", Role.VIEWER)
 
-    def test_an_administrator_is_always_left(self, both: Database) -> None:
+    def test_the_last_administrator_is_protected(self, both: Database) -> None:
         users = Users(both)
         with pytest.raises(LastAdministratorError):
             users.add("eve", "password-1", Role.VIEWER)
@@ -257,7 +257,7 @@ class TestLogins:
         with pytest.raises(EntryNotFoundError):
             logins.open("bob", 60)
 
-    def test_a_user_that_is_changed_or_gone(self, both: Database) -> None:
+    def test_logins_follow_user_changes_and_removal(self, both: Database) -> None:
         users, logins = Users(both), Logins(both)
         users.add("ann", "password-1")
         users.add("bob", "password-1", Role.OPERATOR)
@@ -292,7 +292,7 @@ class TestLogins:
 
 
 class TestSharedSubscriptions:
-    def test_from_first_to_last(self, both: Database) -> None:
+    def test_lifecycle(self, both: Database) -> None:
         shared = SharedSubscriptions(both)
         shared.put(SharedSubscription("a/+/#", 4), SharedSubscription("$data/é", 1))
         shared.put(SharedSubscription("a/+/#", 6))
@@ -307,7 +307,7 @@ class TestSharedSubscriptions:
 
 
 class TestBlocked:
-    def test_from_first_to_last(self, both: Database, clock: Clock) -> None:
+    def test_lifecycle(self, both: Database, clock: Clock) -> None:
         blocked = BlockedClients(both)
         now = int(clock.now * 1000)
         by_id = Block(Subject.CLIENT_ID, "bad", reason="noise")
@@ -331,7 +331,7 @@ class TestBlocked:
 
 
 class TestUnauthorized:
-    def test_one_line_for_each_client(self, both: Database, clock: Clock) -> None:
+    def test_one_entry_per_client(self, both: Database, clock: Clock) -> None:
         listed = UnauthorizedClients(both)
         now = int(clock.now * 1000)
         first = Unauthorized("c", "192.0.2.7", "u", "wrong password", now)
@@ -346,7 +346,7 @@ class TestUnauthorized:
         assert not listed.remove("c")
         assert listed.clear() == 1
 
-    def test_it_is_bounded(self, both: Database, clock: Clock) -> None:
+    def test_size_is_bounded(self, both: Database, clock: Clock) -> None:
         listed = UnauthorizedClients(both, limit=5, ttl_seconds=60)
         for number in range(20):
             listed.record([Unauthorized(f"{number}", "a", None, "r", int(clock.now * 1000) + number)])
@@ -356,7 +356,7 @@ class TestUnauthorized:
         listed.record([Unauthorized("new", "a", None, "r", int(clock.now * 1000))])
         assert listed.clear() == 1
 
-    def test_names_are_cut(self, both: Database, clock: Clock) -> None:
+    def test_long_values_are_truncated(self, both: Database, clock: Clock) -> None:
         listed = UnauthorizedClients(both)
         now = int(clock.now * 1000)
         listed.record([Unauthorized("x" * 60_000 + end, "a\0", "\ud800", "r" * 999, now) for end in "ab"])
@@ -365,7 +365,7 @@ class TestUnauthorized:
         assert {len(line.client_id) for line in lines} == {LONGEST}
         assert (lines[0].address, lines[0].username, len(lines[0].reason)) == ("a�", "?", LONGEST)
 
-    def test_gateways_record_the_same_at_once(self, both: Database, clock: Clock) -> None:
+    def test_concurrent_attempts_are_all_counted(self, both: Database, clock: Clock) -> None:
         listed = UnauthorizedClients(both)
         now = int(clock.now * 1000)
         errors: list[Exception] = []

@@ -18,7 +18,7 @@ def permissions(
     return Permissions(Rules(patterns if publish is None else publish, patterns), client_id, username)
 
 
-def test_nothing_said_allows_everything() -> None:
+def test_no_rules_allow_everything() -> None:
     client = Permissions(NO_RULES, "c", None)
     assert client.publish("a/b") == ".*"
     assert client.publish("$SYS/a") == ".*"
@@ -31,13 +31,13 @@ def test_an_empty_list_denies() -> None:
     assert client.subscribe("a") is None
 
 
-def test_one_list_says_nothing_of_the_other() -> None:
+def test_publish_rules_do_not_restrict_subscribing() -> None:
     client = Permissions(Rules(publish=("a",)), "c", None)
     assert client.publish("b") is None
     assert client.subscribe("b") == ".*"
 
 
-def test_the_pattern_that_allows_is_told_as_it_was_written() -> None:
+def test_the_matching_pattern_is_returned_verbatim() -> None:
     client = permissions("a/.*", "b/${clientid}")
     assert client.publish("b/c") == "b/${clientid}"
     assert client.publish("b/c") == "b/${clientid}"
@@ -45,7 +45,7 @@ def test_the_pattern_that_allows_is_told_as_it_was_written() -> None:
     assert client.publish("b/d") is None
 
 
-def test_more_topics_than_are_remembered() -> None:
+def test_the_topic_cache_is_bounded() -> None:
     client = permissions("a/.*")
     for turn in range(2):
         for number in range(1_000):
@@ -55,7 +55,7 @@ def test_more_topics_than_are_remembered() -> None:
     assert 16 < len(client.published) <= 1_024
 
 
-def test_clients_with_many_topics_share_the_room_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_share_the_cache_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every client gets a minimum cache, and returns its part of the shared budget when it leaves."""
     monkeypatch.setattr(Permissions, "_budget", 100)
     greedy, late, plain = permissions("a/.*"), permissions("a/.*"), permissions("a/.*")
@@ -70,7 +70,7 @@ def test_clients_with_many_topics_share_the_room_for_them(monkeypatch: pytest.Mo
     assert len(late.published) > 16, "there is room again"
 
 
-def test_what_is_remembered_of_one_client_is_not_of_another() -> None:
+def test_the_cache_is_per_client() -> None:
     one, other = permissions("a/.*"), permissions("b/.*")
     for _ in range(2):
         for number in range(100):
@@ -91,7 +91,7 @@ def test_what_is_remembered_of_one_client_is_not_of_another() -> None:
         ("$delayed/a/b", False),
     ],
 )
-def test_what_is_published_later_is_published(topic: str, allowed: bool) -> None:
+def test_a_delayed_publish_is_checked_by_its_target_topic(topic: str, allowed: bool) -> None:
     assert (permissions("a/.*").publish(topic) is not None) is allowed
 
 
@@ -100,7 +100,7 @@ def test_a_pattern_for_the_delay_itself_allows_no_other_topic() -> None:
 
 
 @pytest.mark.parametrize("before", ["", "$share/g/", "$queue/", "$exclusive/", "$share/g/$exclusive/"])
-def test_the_filter_within_counts(before: str) -> None:
+def test_a_prefixed_filter_is_checked_by_its_inner_filter(before: str) -> None:
     client = permissions("a/.*")
     assert client.subscribe(f"{before}a/b") == "a/.*"
     assert client.subscribe(f"{before}a/#") == "a/.*"
@@ -112,11 +112,11 @@ def test_the_filter_within_counts(before: str) -> None:
     "filter",
     ["", "$share/a", "$share//a", "$share/g/", "$queue/", "$exclusive/", "a/#/b", "a\0", "$share/+/a"],
 )
-def test_what_is_no_filter_is_denied(filter: str) -> None:
+def test_an_invalid_filter_is_denied(filter: str) -> None:
     assert Permissions(NO_RULES, "c", None).subscribe(filter) is None
 
 
-def test_a_group_cannot_carry_the_filter_that_a_pattern_wants() -> None:
+def test_the_group_name_is_not_matched_against_patterns() -> None:
     assert permissions(".*/a").subscribe("$share/a/b") is None
     assert permissions(r"\$share/a/.*").subscribe("$share/a/b") is None
 
@@ -146,7 +146,7 @@ class TestCraftedNames:
     @pytest.mark.parametrize(
         "pattern", ["own/${username}/.*", "own/${clientid}/.*", "(?i)own/${username}/.*"]
     )
-    def test_others_topics(self, pattern: str, name: str) -> None:
+    def test_topics_of_other_clients_are_denied(self, pattern: str, name: str) -> None:
         client = permissions(pattern, client_id=name, username=name)
         for topic in ("own/victim/x", "own/victim/x/y", "own/a/b", "own//x", "own/a/b/c", "$SYS/x"):
             assert client.publish(topic) is None
@@ -155,7 +155,7 @@ class TestCraftedNames:
             assert client.subscribe(filter) is None
 
     @pytest.mark.parametrize("name", [".*", "[^x]", "a|b", "(", "x{2}", "é", "a b", "-", "\\", "a\nb", "名"])
-    def test_odd_names_have_their_own(self, name: str) -> None:
+    def test_unusual_names_can_use_their_own_topics(self, name: str) -> None:
         client = permissions("own/${username}/.*", username=name)
         assert client.publish(f"own/{name}/x") is not None
         assert client.subscribe(f"own/{name}/#") is not None
@@ -167,7 +167,7 @@ class TestCraftedNames:
         assert client.publish("all/x") == "all/.*"
 
     @given(st.text(max_size=12), st.text(max_size=12))
-    def test_any_name(self, name: str, level: str) -> None:
+    def test_any_name_matches_only_its_own_level(self, name: str, level: str) -> None:
         client = permissions("own/${username}/x", username=name)
         topic = f"own/{level}/x"
         if client.publish(topic) is not None or client.subscribe(topic) is not None:
@@ -187,7 +187,7 @@ def test_invalid_rules_are_rejected(rules: Rules, said: str) -> None:
         check_rules(rules)
 
 
-def test_rules_that_can_be() -> None:
+def test_valid_rules_are_accepted() -> None:
     check_rules(NO_RULES)
     check_rules(Rules((), ("a/${clientid}",)))
     assert placeholders(Rules((), ("a/${clientid}",))) == {"${clientid}"}

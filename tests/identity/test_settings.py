@@ -115,9 +115,7 @@ async def test_every_provider_can_be_configured(given: pytest.MonkeyPatch, tmp_p
     await chain.close()
 
 
-async def test_secrets_may_stand_in_the_environment_or_in_a_file(
-    given: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
+async def test_secrets_come_from_the_environment_or_a_file(given: pytest.MonkeyPatch, tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_text(f"{SECRET}\n")
     token = jwt.encode({"exp": int(time.time()) + 60}, SECRET).encode()
@@ -221,19 +219,19 @@ async def test_on_loopback_no_tls_is_needed(given: pytest.MonkeyPatch, host: str
     await made().close()
 
 
-async def test_elsewhere_it_must_be_allowed(given: pytest.MonkeyPatch) -> None:
+async def test_remote_plaintext_can_be_allowed_explicitly(given: pytest.MonkeyPatch) -> None:
     configure(given, PROVIDERS="http", HTTP_URL="http://auth.example/", HTTP_ALLOW_PLAINTEXT="true")
     await made().close()
 
 
-def test_a_provider_without_its_database_is_not_left_out_in_silence(given: pytest.MonkeyPatch) -> None:
+def test_a_provider_without_its_database_is_an_error(given: pytest.MonkeyPatch) -> None:
     configure(given, PROVIDERS="basic,x509")
     with pytest.raises(InvalidError, match="'basic' needs a database"):
         load_settings().chain()
 
 
 @pytest.mark.parametrize("name", ["JWT_JWKS_CA_FILE", "HTTP_CA_FILE"])
-def test_a_file_of_authorities_that_is_not_there_is_told(given: pytest.MonkeyPatch, name: str) -> None:
+def test_a_missing_ca_file_is_reported(given: pytest.MonkeyPatch, name: str) -> None:
     configure(given, PROVIDERS=name.split("_")[0].lower(), **{name: "/nowhere/at-all.pem"})
     url = "JWT_JWKS_URL" if name.startswith("JWT") else "HTTP_URL"
     configure(given, **{url: "https://service.example/"})

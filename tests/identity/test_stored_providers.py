@@ -23,11 +23,11 @@ def _no_environment(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(f"SLUICEMQ_AUTH_{name}", raising=False)
 
 
-def test_nothing_is_chosen_at_first(both: Database) -> None:
+def test_nothing_is_configured_initially(both: Database) -> None:
     assert StoredProviders(both).choices() == ProviderChoices()
 
 
-def test_from_first_to_last(both: Database) -> None:
+def test_lifecycle(both: Database) -> None:
     stored = StoredProviders(both)
     before = both.revisions()[Group.AUTHENTICATION]
     stored.put_settings("jwt", {"secret": SECRET, "issuer": "https://a", "claims": {"sub": "${username}"}})
@@ -46,7 +46,7 @@ def test_from_first_to_last(both: Database) -> None:
     assert stored.choices() == ProviderChoices()
 
 
-def test_a_secret_that_is_left_out_stays_and_one_that_is_none_goes(database: Database) -> None:
+def test_an_omitted_secret_is_kept_and_none_removes_it(database: Database) -> None:
     stored = StoredProviders(database)
     stored.put_settings("jwt", {"secret": SECRET, "issuer": "a"})
     stored.put_settings("jwt", {"audience": "mqtt"})
@@ -100,7 +100,7 @@ def test_an_order_must_work_with_what_is_stored(database: Database) -> None:
         stored.put_settings("ldap", {})
 
 
-def test_the_environment_stands_above_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_environment_overrides_stored_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     chosen = {"jwt": {"secret": SECRET, "issuer": "stored", "audience": "stored"}}
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_ISSUER", "mine")
     settings = load_settings(["jwt"], chosen)
@@ -127,6 +127,6 @@ def test_which_settings_are_secret_and_which_name_files() -> None:
     assert files_of("jwt") == {"secret_file", "public_key_file", "jwks_ca_file"}
 
 
-def test_settings_are_described_for_whoever_edits_them() -> None:
+def test_settings_have_descriptions() -> None:
     schema = json.dumps(SETTINGS["jwt"].model_json_schema())
     assert "`iss`" in json.loads(schema)["properties"]["issuer"]["description"]

@@ -1,4 +1,4 @@
-"""Filters with wildcards: a pattern allows one only if it allows all topics that the filter brings."""
+"""A pattern allows a wildcard filter only if it allows every topic that the filter matches."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_allowed(pattern: str, filter: str) -> None:
         ("a/.*", "#"),
         ("a/.*", "+/b"),
         ("a/.*", "+/#"),
-        ("[^/]+", "#"),  # one level, and the filter's text has one, but brings all
+        ("[^/]+", "#"),  # the filter's text has one level, but it matches any number
         ("a/[^/]+", "a/#"),
         ("a/[^/]+/[^/]+", "a/+/#"),
         (".", "+"),
@@ -88,7 +88,7 @@ def test_denied(pattern: str, filter: str) -> None:
 
 
 @pytest.mark.parametrize("mark", ["\U0010fffe", "\U0010ffff"])
-def test_nobody_can_send_a_mark(mark: str) -> None:
+def test_internal_wildcard_markers_are_denied(mark: str) -> None:
     assert not allows(r"a/\+/.*", f"a/{mark}/+")
     assert not allows(".*", f"{mark}/#")
     assert not allows(r"a/\+", f"a/{mark}")
@@ -105,7 +105,7 @@ _PIECES = st.sampled_from(
 
 @st.composite
 def filters_and_patterns(draw: st.DrawFn) -> tuple[str, str]:
-    """A filter, and a pattern whose levels have to do with the filter's, now and then."""
+    """A filter, and a pattern whose levels sometimes correspond to it."""
     levels = draw(st.lists(st.one_of(_LEVELS, st.just("+")), min_size=1, max_size=4))
     levels += draw(st.sampled_from([[], ["#"]]))
     pattern = [
@@ -118,8 +118,8 @@ def filters_and_patterns(draw: st.DrawFn) -> tuple[str, str]:
 
 
 @given(drawn=filters_and_patterns(), names=st.lists(_LEVELS, min_size=5, max_size=8))
-def test_no_topic_comes_that_the_pattern_does_not_match(drawn: tuple[str, str], names: list[str]) -> None:
-    """Of patterns that name no wildcard."""
+def test_an_allowed_filter_matches_only_allowed_topics(drawn: tuple[str, str], names: list[str]) -> None:
+    """Holds for patterns without a literal wildcard."""
     filter, pattern = drawn
     check_pattern(pattern)
     own = iter(names)
@@ -132,7 +132,7 @@ def test_no_topic_comes_that_the_pattern_does_not_match(drawn: tuple[str, str], 
 
 
 @given(st.text("ab/+#", min_size=1, max_size=8))
-def test_everything_allows_every_filter(filter: str) -> None:
+def test_match_all_allows_every_filter(filter: str) -> None:
     try:
         topics.validate_filter(filter)
     except TopicError:

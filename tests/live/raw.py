@@ -84,7 +84,7 @@ class Raw:
 async def raw_connection(
     address: MqttAddress, version: int | None = None, client_id: str | None = None, **fields: Any
 ) -> AsyncIterator[Raw]:
-    """Open a connection; with a version, as a client that has been let in.
+    """Open a connection; with a version, as an accepted client.
 
     Args:
         address: The gateway.

@@ -21,7 +21,7 @@ async def finish(here: Device, packet_id: int) -> None:
     here.raw.send(PubComp(packet_id))
 
 
-async def test_what_expires_under_way_goes_on(
+async def test_expiry_does_not_end_an_in_flight_exchange(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     """Expiry does not end a started exchange, and nothing is resent on an open connection.
@@ -50,7 +50,7 @@ async def test_what_expires_under_way_goes_on(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-async def test_what_is_under_way_outlives_its_subscription(
+async def test_in_flight_messages_complete_after_unsubscribe(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
     """After UNSUBSCRIBE nothing new is sent, and what was sent is completed [MQTT-3.10.4-3]."""

@@ -79,7 +79,7 @@ def operator(stack: Stack, tmp_path: Path) -> Iterator[Operator]:
 
 
 @pytest.mark.roles("edge+combined")
-async def test_what_an_operator_does_reaches_clients(
+async def test_operator_actions_reach_clients(
     operator: Operator, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str,
     unique: Callable[[str], str],
 ) -> None:  # fmt: skip

@@ -39,7 +39,7 @@ def program(stack: Stack, tmp_path: Path) -> Iterator[TestClient]:
 
 
 @pytest.mark.timeout(240)
-async def test_the_cluster(
+async def test_the_api_reports_the_cluster_state(
     stack: Stack, program: TestClient, connect: Connecting, gw1: MqttAddress, topic: str, client_id: str
 ) -> None:
     client = await connect(gw1, client_id=client_id)

@@ -1,4 +1,4 @@
-"""APPLICATION clients through the whole broker, from gateway to gateway; the rules of the stack name them `app…`."""
+"""APPLICATION clients across gateways; the stack treats client ids `app…` as applications."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.roles("combined+edge")
-async def test_what_came_while_it_was_away(
+async def test_queued_messages_are_delivered_on_reconnect(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -57,7 +57,7 @@ async def test_what_came_while_it_was_away(
         assert await here.take(5) == numbered("back", 5)
 
 
-async def test_qos_0_comes_directly_and_only_while_it_is_there(
+async def test_qos_0_is_delivered_only_while_online(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -74,7 +74,7 @@ async def test_qos_0_comes_directly_and_only_while_it_is_there(
         assert await here.take(1) == ["0 again"]
 
 
-async def test_it_vanishes_in_the_middle_of_a_flow(
+async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -86,7 +86,7 @@ async def test_it_vanishes_in_the_middle_of_a_flow(
         c = await here.next()
         here.raw.send(PubRec(c.packet_id))
         assert await here.next() == PubRel(c.packet_id)
-    for address in (gw2, gw1):  # the same answers, wherever it comes back
+    for address in (gw2, gw1):  # the same packets on whichever gateway it reconnects to
         async with device(address, client_id) as here:
             assert await here.next() == PubRel(c.packet_id)
             assert await here.next() == Publish(topic, b"a", 1, dup=True, packet_id=a.packet_id)
@@ -96,7 +96,7 @@ async def test_it_vanishes_in_the_middle_of_a_flow(
         assert await here.take(1) == ["a"]
 
 
-async def test_a_clean_start_forgets(
+async def test_a_clean_start_discards_the_session(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -113,7 +113,7 @@ async def test_a_clean_start_forgets(
         assert await here.take(3) == numbered("kept", 3)
 
 
-async def test_one_without_a_session_is_served_directly(
+async def test_a_clean_session_gets_no_kafka_topic(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -129,7 +129,7 @@ async def test_one_without_a_session_is_served_directly(
         consumer.close()
 
 
-async def test_its_messages_stand_in_its_own_topic(
+async def test_messages_are_stored_in_the_application_topic(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -147,7 +147,7 @@ async def test_its_messages_stand_in_its_own_topic(
         consumer.close()
 
 
-async def test_they_share(
+async def test_applications_share_a_subscription(
     stack: Stack,
     connect: Connecting,
     gw1: MqttAddress,

@@ -39,7 +39,7 @@ def is_listening(address):
 
 
 @pytest.mark.parametrize("option", ["", "bridge_protocol_version mqttv50", "bridge_protocol_version mqttv31"])
-async def test_bridge(connect, gw1, gw2, topic, unique, tmp_path, option):
+async def test_a_mosquitto_bridge_forwards_without_echo(connect, gw1, gw2, topic, unique, tmp_path, option):
     name = unique("bridge-with-a-long-name")
     monitor, ours = await connect(gw2), await connect(gw2)
     await monitor.subscribe(f"$SYS/broker/connection/{socket.gethostname()}.{name}/state")

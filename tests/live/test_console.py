@@ -1,4 +1,4 @@
-"""The console in a browser beside a whole stack: a client is seen, changed and disconnected, and charts move."""
+"""Browser tests of the console on a running stack."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
 expect.set_options(timeout=PATIENCE_MS)
 
 _TRAFFIC = 40
-"""Messages between two looks at the chart."""
+"""Messages between two checks of the chart."""
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def ann(browser: Browser, administration: Administration) -> Iterator[Visitor]:
 
 
 class Device:
-    """A client: the console's own, in a window of its own."""
+    """The console's MQTT client, in a separate window."""
 
     def __init__(self, browser: Browser, administration: Administration, client_id: str) -> None:
         self.visitor = Visitor(browser, administration.url)
@@ -74,12 +74,12 @@ def device(
     """Not connected yet."""
     device = Device(browser, administration, unique("lamp"))
     yield device
-    device.visitor.strangers.clear()  # it speaks to a gateway, and is to
+    device.visitor.strangers.clear()  # it is expected to connect to a gateway
     device.visitor.leave()
 
 
-def test_a_client(ann: Visitor, device: Device, unique: Callable[[str], str]) -> None:
-    """It is seen to connect, subscribed to something more, sent a message, and disconnected."""
+def test_inspect_and_manage_a_client(ann: Visitor, device: Device, unique: Callable[[str], str]) -> None:
+    """Find a connected client, add a subscription, send it a message and disconnect it."""
     client_id = device.page.get_by_label("Client ID").input_value()
     topic = unique("rooms")
     device.connect()
@@ -142,8 +142,10 @@ def refresh_until(ann: Visitor, row: str, text: str) -> None:
         ann.page.wait_for_timeout(200)
 
 
-def test_a_retained_message(ann: Visitor, device: Device, unique: Callable[[str], str]) -> None:
-    """It is found, read and deleted; a new subscription then gets nothing."""
+def test_view_and_delete_a_retained_message(
+    ann: Visitor, device: Device, unique: Callable[[str], str]
+) -> None:
+    """After the deletion, a new subscription gets no retained message."""
     topic = unique("status")
     device.connect()
     device.publish(topic, json.dumps({"on": True}), retain=True)
@@ -161,8 +163,8 @@ def test_a_retained_message(ann: Visitor, device: Device, unique: Callable[[str]
     expect(device.page.locator(".messages .in")).to_have_count(1)
 
 
-def test_the_chart_moves(ann: Visitor, stack: Stack, unique: Callable[[str], str]) -> None:
-    """Under traffic, figures and lines follow it."""
+def test_the_chart_updates(ann: Visitor, stack: Stack, unique: Callable[[str], str]) -> None:
+    """The figures and lines follow the traffic."""
     page = ann.page
     chart = page.get_by_role("img", name="Chart: Messages per second, over")
     expect(chart.locator("svg path").first).to_be_attached()

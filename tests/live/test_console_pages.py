@@ -1,4 +1,4 @@
-"""Every page of the console beside a whole stack: it shows what there is."""
+"""Every console page on a running stack."""
 
 from __future__ import annotations
 
@@ -52,8 +52,10 @@ def _lamp(client_id: str, gateway: MqttAddress) -> paho.Client:
     return client
 
 
-def test_every_page(browser: Browser, administration: Administration, lamps: list[str]) -> None:
-    """None shows a problem, but for what the stack has no setting for."""
+def test_every_page_loads_without_errors(
+    browser: Browser, administration: Administration, lamps: list[str]
+) -> None:
+    """The only expected error is the unconfigured statistics store."""
     visitor = Visitor(browser, administration.url)
     visitor.log_in(USER, PASSWORD)
     paths = [place.path for _, places in MENU for place in places]

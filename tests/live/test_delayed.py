@@ -16,7 +16,7 @@ from tests.live.peers import V3_1_1, V5
 pytestmark = pytest.mark.live
 
 
-async def test_they_come_when_they_are_due_with_all_that_they_carried(
+async def test_delayed_messages_arrive_when_due_with_their_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """A client that subscribes before they are due also receives them (I2)."""

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.live
 
 @pytest.mark.mqtt(v3="7.1.2-1")
 @pytest.mark.roles("combined+edge")
-async def test_replay(gw1: MqttAddress, gw2: MqttAddress) -> None:
+async def test_replay_passes_its_checks(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[tuple[int, int, int]] = []
     outcome = await replay(first_readings(1_000), 500, gw1, gw2, lambda *numbers: told.append(numbers))
     assert outcome.holds
@@ -28,7 +28,7 @@ async def test_replay(gw1: MqttAddress, gw2: MqttAddress) -> None:
 
 
 @pytest.mark.roles("combined+edge")
-async def test_travellers(gw1: MqttAddress, gw2: MqttAddress) -> None:
+async def test_roaming_clients_receive_every_message(gw1: MqttAddress, gw2: MqttAddress) -> None:
     told: list[str] = []
     stages = [Stage(200, None, "offline"), Stage(500, gw2, "elsewhere"), Stage(700, gw1, "back")]
     elsewhere = [Stage(300, None, "stopped"), Stage(800, gw2, "resumed")]

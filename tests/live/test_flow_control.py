@@ -106,7 +106,7 @@ async def test_maximum_packet_size_of_a_subscriber(
 
 
 @pytest.mark.mqtt(v5="3.1.2-24 3.9.2-1 3.14.2-3")
-async def test_no_answer_is_larger_than_allowed(gw1: MqttAddress) -> None:
+async def test_responses_respect_the_maximum_packet_size(gw1: MqttAddress) -> None:
     """With a limit of 20 bytes, rejections omit the reason string that they otherwise have."""
     for limit, ends in ((20, "e00181|e0028100"), (None, "e0..81..1f.*")):
         async with raw_connection(gw1, 5, properties=Properties(maximum_packet_size=limit)) as raw:
@@ -175,7 +175,7 @@ async def test_topic_aliases_do_not_outlive_their_connection(
             assert re.fullmatch("e0..82.*", (await here.raw.until_end()).hex())
 
 
-async def test_a_topic_alias_stands_for_its_topic_in_what_is_kept(
+async def test_a_queued_message_has_its_full_topic_instead_of_an_alias(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     """A queued message has the full topic, and no alias unless the client allows it."""

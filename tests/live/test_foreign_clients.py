@@ -228,7 +228,7 @@ async def test_amqtt(gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Cal
     await within(publisher.disconnect())
 
 
-async def test_a_foreign_client_and_ours_meet(
+async def test_aiomqtt_publishes_to_an_mqtt_5_subscriber(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting, unique: Callable[[str], str]
 ) -> None:
     """MQTT 3.1.1 on one side, 5.0 on the other."""

@@ -21,7 +21,7 @@ LIMIT = 1 << 20
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.parametrize("version", [V5, V3_1_1])
 @pytest.mark.parametrize("length", [LIMIT, 3 << 20])
-async def test_beyond_the_limit(
+async def test_an_oversized_packet_closes_the_connection(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -44,7 +44,7 @@ async def test_beyond_the_limit(
 
 
 @pytest.mark.parametrize("version", [V5, V3_1_1])
-async def test_exactly_the_limit(
+async def test_a_packet_at_the_size_limit_is_delivered(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: ProtocolVersion
 ) -> None:
     head = 1 + 3 + 2 + len(topic) + 2 + (version is V5)
@@ -89,7 +89,7 @@ async def test_a_mebibyte_at_each_qos(
 
 
 @pytest.mark.parametrize("name", ["x" * 65_535, "\u20ac" * 21_845, "/" * 65_535], ids=lambda name: name[0])
-async def test_the_longest_topics_there_are(
+async def test_maximum_length_topics_are_delivered(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, name: str
 ) -> None:
     """65,535 bytes, as a topic and as a filter, go all the way; others are served meanwhile."""

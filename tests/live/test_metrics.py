@@ -41,12 +41,12 @@ def until(is_so: Callable[[], bool]) -> None:
     ("running", "part"),
     [("gw1", "gateway"), ("router", "router"), ("sink", "sink"), ("gw2", "process"), ("sink", "health")],
 )
-def test_the_page_has_what_a_scrape_gives(stack: Stack, running: str, part: str) -> None:
+def test_scraped_metrics_match_the_documentation(stack: Stack, running: str, part: str) -> None:
     scrape = scrape_of(stack, running)
     until(lambda: scrape.ready()[0] == 200)
     text = scrape.metrics()
     found, page = scraped_metrics(text, part), page_metrics(part)
-    if part == "process":  # router and sinks say something else than `node`
+    if part == "process":  # the router and sinks use other labels than `node`
         found = {name: (kind, labels | {"sink"}) for name, (kind, labels) in found.items()}
         page = {name: ("gauge", labels) for name, (_, labels) in page.items()}
     optional = {"sluicemq_router_last_batch_duration_seconds", "sluicemq_router_last_batch_rows"}
@@ -63,7 +63,9 @@ def test_the_page_has_what_a_scrape_gives(stack: Stack, running: str, part: str)
                 assert shown in values.get((sample.name, label), {shown})
 
 
-async def test_numbers_are_true(stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str) -> None:
+async def test_metrics_reflect_traffic(
+    stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str
+) -> None:
     scrape = scrape_of(stack, gw1.node)
     names = ("publishes_total", "publishes_durable_total", "deliveries_total", "clients_accepted_total")
     before = {name: value(scrape.metrics(), f"sluicemq_gateway_{name}") for name in names}

@@ -55,7 +55,7 @@ async def test_one_copy_at_the_highest_qos(
 
 
 @pytest.mark.mqtt(v5="3.3.4-3 3.3.4-4")
-async def test_the_identifiers_of_all(
+async def test_one_copy_carries_all_subscription_identifiers(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """One copy with all of the client's own identifiers, and nobody else's."""
@@ -75,7 +75,7 @@ async def test_the_identifiers_of_all(
     assert list(map(shown, await many.take())) == [("y", 1, (268_435_455,))]
 
 
-async def test_the_options_of_each(
+async def test_options_of_overlapping_filters_are_combined(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """RETAIN is kept if any filter has Retain As Published; a No Local filter ignores the client's own messages."""
@@ -95,7 +95,7 @@ async def test_the_options_of_each(
 
 
 @pytest.mark.mqtt(v5="3.3.4-5")
-async def test_what_a_group_gives_comes_besides(
+async def test_a_shared_subscription_gets_a_separate_copy(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """A shared subscription gets a separate copy."""
@@ -146,7 +146,7 @@ async def until_fences(here: Device, publisher: Peer, topic: str) -> list[Got]:
 
 
 @pytest.mark.parametrize("granted", [(0, 2, 1), (2, 0, 0), (1, 1, 0)], ids=str)
-async def test_a_kept_session(
+async def test_a_persistent_session_gets_one_copy(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -179,7 +179,7 @@ async def test_a_kept_session(
         await here.leave()
 
 
-async def test_what_a_kept_session_has_begun_goes_on_as_it_began(
+async def test_a_resent_message_keeps_its_qos_and_identifiers(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     """The same QoS, packet id and identifiers on another gateway, with DUP, and still one copy."""

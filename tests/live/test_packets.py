@@ -124,7 +124,7 @@ CASES = [
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name.replace(" ", "-"))
-async def test_case(gw1: MqttAddress, case: Case) -> None:
+async def test_response_to_raw_packet(gw1: MqttAddress, case: Case) -> None:
     async with raw_connection(gw1, case.version) as raw:
         raw.send(case.sent)
         came = await (raw.until_end() if case.ends else raw.packet())
@@ -134,7 +134,7 @@ async def test_case(gw1: MqttAddress, case: Case) -> None:
 
 
 @pytest.mark.parametrize("version", [4, 5])
-async def test_a_second_pubrel(gw1: MqttAddress, topic: str, version: int) -> None:
+async def test_a_second_pubrel_gets_a_pubcomp(gw1: MqttAddress, topic: str, version: int) -> None:
     """After a completed exchange the packet identifier is unknown, which is not a protocol error."""
     publish = (
         len(topic).to_bytes(2, "big") + topic.encode() + bytes.fromhex("1234" if version == 4 else "1234 00")
@@ -152,7 +152,7 @@ async def test_a_second_pubrel(gw1: MqttAddress, topic: str, version: int) -> No
 
 @pytest.mark.mqtt(v3="3.3.1-3", v5="3.3.1-3")
 @pytest.mark.parametrize("version", [4, 5])
-async def test_a_publishers_dup_is_its_own(
+async def test_the_dup_flag_is_not_propagated(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: int
 ) -> None:
     subscriber = await connect(gw2, ProtocolVersion(version))
@@ -178,7 +178,7 @@ async def test_request_problem_information_0(gw1: MqttAddress) -> None:
         assert re.fullmatch("e0..8[12f]..1f.*", (await raw.until_end()).hex())
 
 
-async def test_fifty_announcements_of_256_mebibytes(
+async def test_a_declared_packet_length_allocates_no_memory(
     stack_rss: Callable[[str], int], gw1: MqttAddress
 ) -> None:
     """A declared packet length allocates no memory."""
@@ -191,7 +191,9 @@ async def test_fifty_announcements_of_256_mebibytes(
 
 
 @pytest.mark.roles("combined+edge")
-async def test_fifty_that_stall(stack_rss: Callable[[str], int], gw1: MqttAddress, topic: str) -> None:
+async def test_incomplete_packets_use_bounded_memory_and_time_out(
+    stack_rss: Callable[[str], int], gw1: MqttAddress, topic: str
+) -> None:
     """Incomplete packets within the size limit cost no memory, and the keep alive closes their connections."""
     before = stack_rss(gw1.node)
     head = bytes.fromhex("30F0FF03") + len(topic).to_bytes(2, "big") + topic.encode()  # 65,520 bytes

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.live
 )
 @pytest.mark.parametrize("version", [V3_1_1, V5])
 @pytest.mark.parametrize("qos", [1, 2])
-async def test_what_came_while_it_was_away(
+async def test_queued_messages_are_delivered_on_reconnect(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -52,7 +52,7 @@ async def test_what_came_while_it_was_away(
 
 
 @pytest.mark.mqtt(v3="3.1.2-6 3.2.2-1 3.2.2-2 3.2.2-3")
-async def test_persistent_clean_persistent(
+async def test_a_clean_session_discards_the_persistent_one(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -79,7 +79,7 @@ async def test_persistent_clean_persistent(
 
 
 @pytest.mark.mqtt(v3="3.3.1-1 4.4.0-1 4.6.0-1")
-async def test_it_vanishes_in_the_middle_of_a_flow(
+async def test_qos_flows_resume_after_a_lost_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -92,7 +92,7 @@ async def test_it_vanishes_in_the_middle_of_a_flow(
         c = await here.next()
         here.raw.send(PubRec(c.packet_id))
         assert await here.next() == PubRel(c.packet_id)
-    for address in (gw2, gw1):  # the same answers, wherever it comes back
+    for address in (gw2, gw1):  # the same packets on whichever gateway it reconnects to
         async with device(address, client_id) as here:
             packets = [await here.next() for _ in range(3)]
             assert packets[0] == PubRel(c.packet_id)
@@ -108,7 +108,7 @@ async def test_it_vanishes_in_the_middle_of_a_flow(
     [(2, PubAck), (1, PubRec), (2, PubComp)],
     ids=lambda value: getattr(value, "__name__", value),
 )
-async def test_the_wrong_acknowledgement_finishes_nothing(
+async def test_a_wrong_acknowledgement_does_not_complete_the_flow(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -139,7 +139,7 @@ async def test_the_wrong_acknowledgement_finishes_nothing(
 
 
 @pytest.mark.mqtt(v3="4.3.3-2")
-async def test_a_publisher_that_vanishes_before_its_pubrec(
+async def test_a_qos_2_publish_resent_after_reconnect_is_delivered_once(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:  # I5
     watcher = await connect(gw1)
@@ -160,7 +160,7 @@ async def test_a_publisher_that_vanishes_before_its_pubrec(
 
 
 @pytest.mark.mqtt(v5="3.1.2-25 3.3.2-5")
-async def test_the_large_and_the_expired_hold_back_nobody(
+async def test_oversized_and_expired_messages_do_not_block_the_queue(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -174,7 +174,7 @@ async def test_the_large_and_the_expired_hold_back_nobody(
         assert await here.take(1) == ["small"]
 
 
-async def test_properties_out_of_the_store(
+async def test_queued_messages_keep_their_properties(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     said = Properties(
@@ -193,7 +193,7 @@ async def test_properties_out_of_the_store(
         assert (await here.next()).properties == said
 
 
-async def test_qos_0_is_not_kept(
+async def test_qos_0_is_not_queued(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
     publisher = await connect(gw1)
@@ -230,7 +230,7 @@ async def test_the_session_expires(
 
 
 @pytest.mark.mqtt(v5="4.1.0-2")
-async def test_a_session_ends_when_the_client_says_so(
+async def test_disconnect_with_expiry_0_ends_the_session(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str
 ) -> None:
     async with device(gw1, client_id, V5) as here:

@@ -63,7 +63,7 @@ async def until(peer: Peer, publisher: Peer, topic: str) -> list[tuple[str, bool
     v3="3.3.1-5 3.3.1-6 3.3.1-8 3.3.1-10 3.3.1-11 3.3.1-12", v5="3.3.1-5 3.3.1-6 3.3.1-7 3.3.1-8 3.3.1-9"
 )
 @pytest.mark.parametrize("version", [V3_1, V3_1_1, V5])
-async def test_the_last_one_of_a_topic_on_any_gateway_until_it_is_deleted(
+async def test_the_last_message_is_retained_across_gateways_until_deleted(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, version: ProtocolVersion
 ) -> None:
     for qos, payload in enumerate(("first", "second", "third")):
@@ -81,7 +81,7 @@ async def test_the_last_one_of_a_topic_on_any_gateway_until_it_is_deleted(
 
 @pytest.mark.mqtt(v3="3.1.2-7 3.3.1-7", v5="3.3.1-5")
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-async def test_one_of_qos_0_replaces_it_and_outlives_its_publishers_session(
+async def test_a_qos_0_message_is_retained_beyond_its_publishers_session(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -101,7 +101,7 @@ async def test_one_of_qos_0_replaces_it_and_outlives_its_publishers_session(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-async def test_each_filter_of_one_subscribe_counts(
+async def test_each_filter_of_a_subscribe_gets_a_retained_copy(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str, version: ProtocolVersion
 ) -> None:
     await publisher.publish(topic, "1", retain=True)
@@ -114,7 +114,7 @@ async def test_each_filter_of_one_subscribe_counts(
     assert came in ([("2", False)], [("2", False)] * 2)
 
 
-async def test_the_subscriptions_identifier(
+async def test_a_retained_copy_carries_the_subscription_identifier(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
     await publisher.publish(topic, "x", retain=True)
@@ -126,7 +126,7 @@ async def test_the_subscriptions_identifier(
 
 @pytest.mark.mqtt(v3="3.3.1-8 3.3.1-9", v5="3.3.1-12 3.3.1-13")
 @pytest.mark.parametrize("is_kept", [False, True])
-async def test_the_flag_for_old_and_new_subscriptions(
+async def test_retain_flag_for_existing_and_new_subscriptions(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, is_kept: bool
 ) -> None:
     """Also across a reconnect."""
@@ -262,7 +262,7 @@ async def test_no_local(publisher: Peer, topic: str) -> None:
 
 
 @pytest.mark.parametrize("qos", [1, 2])
-async def test_what_is_too_large_is_not_retained(
+async def test_an_oversized_message_is_not_retained(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, qos: int
 ) -> None:
     await publisher.publish(topic, "before", qos, retain=True)
@@ -304,7 +304,7 @@ async def test_the_last_value_wins_a_race_of_publish_and_subscribe(
     await asyncio.gather(*(publishers[0].publish(one, b"", retain=True) for one in topics))
 
 
-async def test_a_counter_never_goes_back_for_who_comes_again_and_again(
+async def test_a_retained_counter_never_goes_backwards_for_new_subscribers(
     connect: Connecting, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
     """Subscribers race with a retained counter."""
@@ -335,10 +335,10 @@ async def test_a_counter_never_goes_back_for_who_comes_again_and_again(
     await publishing
 
 
-async def test_a_lasting_session_gets_copies_as_any_message(
+async def test_a_persistent_session_gets_unacknowledged_retained_copies_again(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
-    """A connection that is lost before a copy is acknowledged loses none; an APPLICATION's neither."""
+    """Holds for DEVICE and APPLICATION clients."""
     await publisher.publish(topic, "x", 2, retain=True)
     for client_id in (f"d{publisher.client_id}", f"app{publisher.client_id}"):
         async with raw_connection(gw2, 5, client_id, properties=LASTING) as raw:
@@ -353,7 +353,7 @@ async def test_a_lasting_session_gets_copies_as_any_message(
 
 
 @pytest.mark.roles("combined+edge")
-async def test_many_at_once_to_a_client_that_takes_its_time(
+async def test_a_slow_client_gets_more_retained_messages_than_its_queue_limit(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """A client receives more retained messages than its queue limit, at each QoS, without blocking others."""

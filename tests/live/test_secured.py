@@ -1,4 +1,4 @@
-"""Foreign clients with certificates, passwords, tokens and SCRAM; and changes that reach both gateways."""
+"""Third-party clients with certificates, passwords, tokens and SCRAM; changes reach both gateways."""
 
 from __future__ import annotations
 
@@ -139,7 +139,7 @@ async def _first_byte(port: int | None, context: ssl.SSLContext) -> bytes:
     return await reader.readexactly(1)
 
 
-async def test_who_has_no_certificate_or_no_credentials_gets_no_further(secured: Secured) -> None:
+async def test_clients_without_certificate_or_credentials_are_rejected(secured: Secured) -> None:
     """The first client fails the TLS handshake; the second completes it and is rejected."""
     for port in (secured.tls[0].port, secured.tls[0].websocket_port):
         with pytest.raises((OSError, asyncio.IncompleteReadError)):
@@ -173,7 +173,9 @@ async def test_a_rule_changes_on_both_gateways(secured: Secured, connect: Connec
         await within(asyncio.wait([each.client.ended]))
 
 
-async def test_a_blocked_client_is_sent_away_from_both(secured: Secured, connect: Connecting) -> None:
+async def test_a_blocked_client_is_disconnected_on_both_gateways(
+    secured: Secured, connect: Connecting
+) -> None:
     login: dict[str, Any] = {"user_name": "blocked", "password": PASSWORD.encode()}
     peers = [
         await connect(address, version, **login) for address in secured.plain for version in (V5, V3_1_1)
@@ -185,7 +187,7 @@ async def test_a_blocked_client_is_sent_away_from_both(secured: Secured, connect
     assert await bystander.publish("a") in (0, ReasonCode.NO_MATCHING_SUBSCRIBERS)
 
 
-async def test_stored_messages_of_a_filter_that_is_not_allowed_any_more(
+async def test_queued_messages_of_a_revoked_filter_are_not_delivered(
     secured: Secured, connect: Connecting, unique: Callable[[str], str]
 ) -> None:
     """A reconnecting client receives only what its rules still allow, in both protocol versions."""

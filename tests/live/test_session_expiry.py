@@ -32,7 +32,7 @@ async def end(here: Device, how: str) -> None:
 
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
 @pytest.mark.roles("edge+combined")
-async def test_time_runs_from_the_end_of_the_connection(
+async def test_expiry_starts_at_disconnect(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, how: str
 ) -> None:
     """The expiry interval starts at the disconnect; after it, the session and its messages are gone."""
@@ -58,7 +58,7 @@ async def test_time_runs_from_the_end_of_the_connection(
 @pytest.mark.parametrize("how", [GOODBYE, FIN, CUT])
 @pytest.mark.parametrize("expiry", [0, FOR_EVER])
 @pytest.mark.roles("combined+edge")
-async def test_the_last_connect_decides(
+async def test_the_last_connect_sets_the_expiry(
     gw1: MqttAddress, gw2: MqttAddress, client_id: str, expiry: int, how: str
 ) -> None:
     """A resumed session takes the new connection's expiry interval."""
@@ -73,8 +73,8 @@ async def test_the_last_connect_decides(
 
 
 @pytest.mark.parametrize("expiry", [0, 1, 3600, FOR_EVER])
-async def test_the_connack_says_nothing_else(gw1: MqttAddress, client_id: str, expiry: int) -> None:
-    """A gateway that keeps sessions grants what was asked for, up to a week, else need not say so [MQTT-3.2.2-21]."""
+async def test_expiry_is_granted_up_to_a_week(gw1: MqttAddress, client_id: str, expiry: int) -> None:
+    """The CONNACK may omit an interval that is granted unchanged [MQTT-3.2.2-21]."""
     async with device(gw1, client_id, V5, session_expiry_interval=expiry) as here:
         [connack] = read_all([here.raw.connack], here.raw.version)
         assert isinstance(connack, ConnAck)
@@ -85,7 +85,7 @@ async def test_the_connack_says_nothing_else(gw1: MqttAddress, client_id: str, e
 
 @pytest.mark.mqtt(v5="4.4.0-1")
 @pytest.mark.parametrize("name", ["device", "app"])
-async def test_what_was_kept_is_given_to_who_lets_the_session_end(
+async def test_resuming_with_expiry_0_delivers_queued_messages(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,

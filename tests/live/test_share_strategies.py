@@ -35,7 +35,7 @@ def union(sets: list[set[Peer]]) -> set[Peer]:
     return set().union(*sets)
 
 
-async def test_each_group_by_its_own_strategy(
+async def test_each_group_uses_its_own_strategy(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     members = [await connect(gw1), await connect(gw1), await connect(gw2)]

@@ -46,7 +46,7 @@ def together(got: list[list[str]]) -> list[str]:
 
 
 @pytest.mark.parametrize("qos", range(3))
-async def test_clean_members_share(
+async def test_clean_session_members_share_messages(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, group: str, qos: int
 ) -> None:
     members = [await connect(gw1), await connect(gw2, V3_1_1), await connect(gw2)]
@@ -66,7 +66,7 @@ async def test_clean_members_share(
     assert sorted(await other.payloads(120), key=int) == sorted(sent * 2, key=int)
 
 
-async def test_members_offline(
+async def test_messages_are_queued_while_all_members_are_offline(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -119,7 +119,7 @@ async def test_no_local_on_a_share_is_an_error(gw1: MqttAddress, filter: str) ->
         assert packet.reason_code == 0x82
 
 
-async def test_what_only_begins_like_a_share_is_refused(gw1: MqttAddress) -> None:
+async def test_malformed_share_filters_are_rejected(gw1: MqttAddress) -> None:
     """[MQTT-4.8.2-1], [MQTT-4.8.2-2]; in 3.1.1 the connection is closed."""
     for filter in NO_SHARES:
         name = hex_of(filter)
@@ -149,14 +149,14 @@ async def test_a_member_that_unsubscribes_gets_no_more(
 
 
 @pytest.mark.mqtt(v5="3.1.3-8 3.1.4-2")
-async def test_no_client_has_a_groups_name(gw1: MqttAddress, group: str) -> None:
+async def test_a_group_name_is_rejected_as_client_id(gw1: MqttAddress, group: str) -> None:
     """That id is reserved for the queue of a group whose members are all offline."""
     async with raw_connection(gw1) as raw:
         raw.send(write_packet(Connect(group, V5), V5))
         assert (await raw.packet())[3] == 0x85
 
 
-async def test_a_queue_is_one_group(
+async def test_queue_prefix_is_a_share_group(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str]
 ) -> None:
     """`$queue/<filter>` is `$share/$queue/<filter>`, also for an offline client."""

@@ -70,7 +70,7 @@ async def test_a_message_of_qos_2_stays_with_its_member(
 
 @pytest.mark.mqtt(v5="4.8.2-6")
 @pytest.mark.parametrize("expiry", [0, 3600])
-async def test_what_a_member_rejects_goes_to_nobody_else(
+async def test_a_rejected_message_is_not_redelivered_to_another_member(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -90,7 +90,9 @@ async def test_what_a_member_rejects_goes_to_nobody_else(
         await publisher.publish(topic, "kept", 1)
         assert (await here.next()).payload == b"kept"
         await other.subscribe(group, qos=2)
-        here.raw.send("E00700 05 11 00000000")  # the session ends, and gives back what was not acknowledged
+        here.raw.send(
+            "E00700 05 11 00000000"
+        )  # the session ends, and its unacknowledged messages return to the group
         await here.raw.until_end()
     assert await other.payloads() == ["kept"]
     await publisher.publish(topic, "last", 2)

@@ -1,4 +1,4 @@
-"""I10: a client that does not read, and connections that send junk, cost bounded memory and nobody else anything."""
+"""I10: slow consumers and junk connections use bounded memory and do not affect other clients."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def publish_and_take(publisher: Peer, healthy: Peer, topic: str) -> None:
 
 @pytest.mark.timeout(240, func_only=True)
 @pytest.mark.roles("combined+edge")
-async def test_slow_consumer(
+async def test_a_slow_consumer_does_not_affect_others(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """The slow client's UNSUBSCRIBE and PINGREQ are answered, and the healthy client loses nothing."""
@@ -73,7 +73,7 @@ async def test_slow_consumer(
 
 @pytest.mark.timeout(240, func_only=True)
 @pytest.mark.roles("combined+edge")
-async def test_qos_0_for_sessions_that_are_away(
+async def test_qos_0_is_not_queued_for_offline_sessions(
     connect: Connecting, stack_rss: Callable[[str], int], gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """Nothing is queued for offline clients if the message or the subscription has QoS 0."""
@@ -93,7 +93,9 @@ async def test_qos_0_for_sessions_that_are_away(
             publisher.client.publish(topic, PAYLOAD, 0)
         await within(publisher.client.ping())
     await publisher.publish(topic, "kept", 1)
-    while (await watcher.take())[0].payload != b"kept":  # all before it has been at this gateway by then
+    while (await watcher.take())[
+        0
+    ].payload != b"kept":  # all earlier messages have reached this gateway by then
         pass
     for number in range(10):
         async with device(gw2, f"{topic}-away-{number}") as here:
@@ -120,7 +122,7 @@ async def junk(address: MqttAddress, seed: int) -> None:
 
 
 @pytest.mark.roles("edge+combined")
-async def test_junk(
+async def test_junk_connections_do_not_affect_others(
     stack: Stack,
     connect: Connecting,
     stack_rss: Callable[[str], int],
@@ -146,7 +148,7 @@ async def test_junk(
 
 
 @pytest.mark.roles("edge+combined")
-async def test_silence_is_ended(gw1: MqttAddress) -> None:
+async def test_a_connection_without_connect_times_out(gw1: MqttAddress) -> None:
     """A connection without a CONNECT is closed in reasonable time (section 3.1.4), ten seconds here."""
     async with raw_connection(gw1) as silent, raw_connection(gw1) as half:
         half.send("10")

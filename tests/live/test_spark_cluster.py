@@ -51,7 +51,7 @@ def forked_from(clustered: Stack) -> dict[str, list[str]]:
     return found
 
 
-async def test_executors_have_what_they_are_sent(clustered: Stack) -> None:
+async def test_executors_import_from_the_shipped_wheel(clustered: Stack) -> None:
     """The wheel, and nothing of this clone."""
     modules = {"routing.routes.daemon", "sinks.daemon"}
     await eventually(lambda: forked_from(clustered).keys() == modules, "both jobs run Python", PATIENCE)
@@ -60,7 +60,7 @@ async def test_executors_have_what_they_are_sent(clustered: Stack) -> None:
         assert str(SOURCE) not in path
 
 
-async def test_its_parts_are_killed_under_traffic(
+async def test_delivery_survives_killing_spark_processes(
     clustered: Stack, connect: Connecting, topic: str, client_id: str
 ) -> None:
     """Killing a worker also kills its executor in mid-task."""
@@ -94,7 +94,7 @@ async def publish_until(publisher: Peer, topic: str, count: int, until: asyncio.
     return count
 
 
-async def test_the_sink_works_on_it(
+async def test_the_sink_runs_on_the_cluster(
     clustered: Stack, connect: Connecting, topic: str, client_id: str
 ) -> None:
     [gateway] = clustered.mqtt

@@ -1,4 +1,4 @@
-"""What a subscription's options promise, live and across gateways."""
+"""Subscription options across gateways."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def test_effective_qos(
 
 
 @pytest.mark.mqtt(v3="3.8.4-3", v5="3.8.4-3")
-async def test_the_last_subscription_to_a_filter_counts(
+async def test_resubscribing_replaces_the_subscription(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """[MQTT-3.8.4-3]: it replaces the one before, and makes no second copy."""

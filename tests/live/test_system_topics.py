@@ -58,7 +58,7 @@ async def test_leading_wildcards_never_match_what_the_broker_publishes(
     assert not any(message.topic == told for message in await came_until(one, fence))
 
 
-async def test_who_comes_and_goes(
+async def test_connect_and_disconnect_events(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, unique: Callable[[str], str]
 ) -> None:
     """A takeover across gateways is reported by the gateway that lost the client."""
@@ -79,7 +79,7 @@ async def test_who_comes_and_goes(
     assert there.topic == f"$SYS/brokers/{gw2.node}/clients/{name}/connected"
 
 
-async def test_values_of_all_gateways_come_to_any(
+async def test_sys_values_are_visible_across_gateways(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
     watcher = await connect(gw2)
@@ -101,10 +101,10 @@ async def test_values_of_all_gateways_come_to_any(
 
 
 @pytest.mark.parametrize(("version", "reason"), [(V5, ReasonCode.NOT_AUTHORIZED), (V3_1_1, 0)])
-async def test_clients_may_not_publish_there(
+async def test_clients_cannot_publish_to_sys_topics(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, version: ProtocolVersion, reason: int
 ) -> None:
-    """Nor may their wills go there."""
+    """The restriction also applies to wills."""
     forged = f"$SYS/forged/{topic}"
     fence = sibling(forged, f"{topic}/fence")
     watcher, forger = await connect(gw2), await connect(gw1, version)
@@ -147,10 +147,10 @@ async def test_each_gateway_writes_its_counters(
 
 
 @pytest.mark.timeout(180)
-async def test_gateways_and_the_router_say_how_they_are(
+async def test_gateways_and_the_router_report_their_state(
     connect: Connecting, stack: Stack, topic: str
 ) -> None:
-    """What stands in `tbmq.sys.state`: all gateways and the router, and that its probes are answered."""
+    """`tbmq.sys.state` has all gateways and the router, and shows that probes are answered."""
     gw1 = stack.mqtt[0]  # Only coordinators probe the router.
     client = await connect(gw1)
     await client.subscribe(topic)

@@ -1,4 +1,4 @@
-"""One client id, one connection, wherever it is made."""
+"""Session takeover within and across gateways."""
 
 from __future__ import annotations
 
@@ -85,10 +85,10 @@ async def test_one_client_id_on_two_gateways(
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-async def test_alternations(
+async def test_repeated_takeovers_leave_one_connection(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str, version: int
 ) -> None:
-    """Twenty times there and back leave one connection, the last, which has the session."""
+    """After twenty takeovers, only the last connection is open, and it has the session."""
     publisher = await connect(gw1)
     async with AsyncExitStack() as connections:
         last = await connections.enter_async_context(device(gw1, client_id, version))

@@ -30,7 +30,7 @@ async def publish_of(raw: Raw) -> Publish:
 
 
 @pytest.mark.parametrize("properties", [Properties(topic_alias_maximum=1), LASTING], ids=["clean", "lasting"])
-async def test_named_once_a_connection(
+async def test_an_aliased_topic_is_named_once_per_connection(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,

@@ -1,4 +1,4 @@
-"""`sluicemq trace` shows a message's way through gateway, Kafka, router and another gateway."""
+"""`sluicemq trace` shows a message's path through gateway, Kafka, router and another gateway."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ async def tracing(stack: Stack, *wanted: str) -> AsyncIterator[Steps]:
 
 
 @pytest.mark.parametrize("is_kept", [False, True])
-async def test_a_messages_way(
+async def test_a_trace_follows_a_message_across_gateways(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, is_kept: bool
 ) -> None:
     publisher = await connect(gw1)

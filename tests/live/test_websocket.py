@@ -28,7 +28,7 @@ PINGREQ, PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")
 
 
 def url(address: MqttAddress) -> str:
-    """Where a gateway takes WebSocket clients."""
+    """A gateway's WebSocket address."""
     return f"ws://{address.host}:{address.websocket_port}/mqtt"
 
 
@@ -52,7 +52,7 @@ async def close_code(client: ClientConnection) -> int:
 
 
 @pytest.mark.parametrize("version", [paho.MQTTv31, paho.MQTTv311, paho.MQTTv5])
-def test_paho(
+def test_paho_over_websocket(
     gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str], version: int
 ) -> None:
     """All QoS, from TCP to WebSocket and back, small and large."""
@@ -82,8 +82,8 @@ def test_paho(
         (["chat"], None),
     ],
 )
-async def test_negotiation(gw1: MqttAddress, offers: list[str], chosen: str | None) -> None:
-    """`mqtt` wherever it is offered, and never a name that was not."""
+async def test_subprotocol_negotiation(gw1: MqttAddress, offers: list[str], chosen: str | None) -> None:
+    """`mqtt` is selected whenever it is offered, and never a name that was not offered."""
     if chosen is None:
         with pytest.raises(InvalidStatus) as refused:
             async with websocket(gw1, *offers):
@@ -98,7 +98,9 @@ async def test_negotiation(gw1: MqttAddress, offers: list[str], chosen: str | No
         assert await within(client.recv()) == bytes.fromhex("20020000")
 
 
-async def test_frames(gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting) -> None:
+async def test_packets_span_and_share_frames(
+    gw1: MqttAddress, gw2: MqttAddress, topic: str, connect: Connecting
+) -> None:
     """Packets span frames and share them, pings are answered; a text frame ends it, and the will goes out."""
     witness = await connect(gw2)
     await witness.subscribe(f"{topic}/#")
@@ -153,7 +155,7 @@ async def test_a_slow_client_costs_bounded_memory(
 
 
 @pytest.mark.roles("combined+edge")
-async def test_junk_and_silence_are_ended(gw1: MqttAddress) -> None:
+async def test_junk_and_idle_connections_are_closed(gw1: MqttAddress) -> None:
     """A partial request or a missing CONNECT hits the connect timeout; non-HTTP input is closed at once."""
 
     async def until_end(sent: bytes) -> bytes:

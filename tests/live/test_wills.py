@@ -45,7 +45,7 @@ async def client_with_will(
         (4, FIN, True),
     ],
 )
-async def test_how_a_client_leaves(
+async def test_will_publication_depends_on_how_the_connection_ends(
     connect: Connecting,
     gw1: MqttAddress,
     gw2: MqttAddress,
@@ -68,7 +68,7 @@ async def test_how_a_client_leaves(
     assert await watcher.payloads(1 + is_published) == ["gone"] * is_published + ["fence"]
 
 
-async def test_the_will_of_a_client_that_is_replaced(
+async def test_a_takeover_publishes_the_will_once(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """On one gateway and over two: each old connection's will, once, before what the new connection publishes."""
@@ -85,9 +85,7 @@ async def test_the_will_of_a_client_that_is_replaced(
 
 
 @pytest.mark.roles("edge+combined")
-async def test_when_a_delayed_will_goes_out(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
-) -> None:
+async def test_will_delay_timing(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str) -> None:
     """All cases at once, each client coming back on another gateway."""
     loop = asyncio.get_running_loop()
     names = "abcdef"
@@ -216,7 +214,7 @@ async def send_now_and_then(raw: Raw, feeder: Peer) -> None:
 
 
 @pytest.mark.roles("combined+edge")
-async def test_no_keep_alive_is_no_deadline(gw1: MqttAddress, topic: str) -> None:
+async def test_keep_alive_0_disables_the_timeout(gw1: MqttAddress, topic: str) -> None:
     """In MQTT 3.1.1, a connection with keep alive 0 outlasts one with keep alive 1."""
     async with (
         client_with_will(gw1, 4, f"{topic}/1", 1) as short,

@@ -1,4 +1,4 @@
-"""The notebooks run from top to bottom, and are what the house wants: no outputs, no code of their own."""
+"""The notebooks run from top to bottom, and contain no outputs or definitions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SHOWN = {
     "04_replay_and_what_if": "|somebody",
     "05_latency_and_throughput": "'lost': 0",
 }
-"""What can stand in the outputs of a notebook only if it has worked."""
+"""Text that appears in a notebook's output only if it succeeded."""
 PATIENCE = 240
 """Seconds for one cell on a busy machine."""
 
@@ -40,7 +40,7 @@ def by_name(path: Path) -> str:
 def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[Any]:
     """Run it as Jupyter would, and return the outputs of its cells."""
     monkeypatch.setenv("PYTHONPATH", str(FOLDER.parent))
-    # Kernels tell where they listen in files; they need not be the user's.
+    # Keep the kernels' connection files out of the user's folders.
     monkeypatch.setenv("JUPYTER_RUNTIME_DIR", str(tmp_path / "runtime"))
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path / "ipython"))
     notebook = jupytext.read(path)
@@ -50,14 +50,14 @@ def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list
 
 
 @pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem not in ON_A_STACK], ids=by_name)
-def test_it_runs_alone(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_notebook_runs_standalone(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv(STACK_VARIABLE, raising=False)
     assert SHOWN[path.stem] in str(execute(path, monkeypatch, tmp_path)).replace("\\'", "'")
 
 
 @pytest.mark.live
 @pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem in ON_A_STACK], ids=by_name)
-def test_it_runs_on_a_broker(
+def test_notebook_runs_against_a_broker(
     stack: Stack, path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     for name, value in kernel_variables(stack).items():
@@ -67,7 +67,7 @@ def test_it_runs_on_a_broker(
 
 
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=by_name)
-def test_it_defines_nothing_of_its_own(path: Path) -> None:
+def test_notebook_defines_no_functions_or_classes(path: Path) -> None:
     code = "\n".join(cell.source for cell in jupytext.read(path).cells if cell.cell_type == "code")
     tree = compile(code, path.name, "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
     defining = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Lambda)

@@ -83,7 +83,7 @@ async def test_a_message_reaches_every_store(installed, tmp_path):
     assert installed.imported_decoys() == []
 
 
-def test_it_can_be_packed_for_a_spark_cluster_without_a_clone(installed, tmp_path):
+def test_the_wheel_can_be_built_for_a_spark_cluster_without_a_clone(installed, tmp_path):
     program = "import pathlib, sys, admin.stack.wheel as wheel; wheel.build_wheel(pathlib.Path(sys.argv[1]))"
     done = installed.run("python", "-P", "-c", program, tmp_path)
     assert done.returncode == 0, done.stderr

@@ -62,7 +62,7 @@ def test_a_backlog_drains_in_bounded_batches(
     assert max(end - start for start, end in pairwise(ends)) <= bound
 
 
-def test_one_message_for_many(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
+def test_fan_out_to_many_persistent_clients(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
     """A filter that 50,000 persistent clients hold; each gets it once, and the next message as well."""
     clients = 50_000
     broker.create_nodes("n1")
@@ -83,7 +83,7 @@ def test_one_message_for_many(spark: SparkSession, broker: Broker, tmp_path: Pat
     assert all(values == [b"1", b"2"] for values in came.values())
 
 
-def test_gaps_of_transactions(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
+def test_transaction_gaps_do_not_block_routing(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
     """Aborted records are not routed, and a trailing control record blocks nothing.
 
     A rollover succeeds even if the generation's offset range has no readable record.

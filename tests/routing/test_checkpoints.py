@@ -24,7 +24,7 @@ def migrate(folder):
     Planner("unused:9092", TOPICS, folder, folder, RouterMetrics()).prepare(str(folder))
 
 
-def test_it_is_migrated_only_while_kafka_has_no_position(folder, monkeypatch):
+def test_a_checkpoint_is_migrated_only_while_kafka_has_no_position(folder, monkeypatch):
     cluster = FakeCluster(monkeypatch)
     migrate(folder / "absent")
     assert cluster.position is None
@@ -35,7 +35,7 @@ def test_it_is_migrated_only_while_kafka_has_no_position(folder, monkeypatch):
     assert cluster.position == newer
 
 
-def test_one_of_another_log_is_not_stored(folder, monkeypatch):
+def test_a_checkpoint_of_another_log_is_rejected(folder, monkeypatch):
     cluster = FakeCluster(monkeypatch)
     cluster.end = 200
     with pytest.raises(CheckpointError, match=f"{folder} does not match"):

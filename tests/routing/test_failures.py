@@ -33,7 +33,7 @@ def test_a_record_that_is_too_large_is_recognised() -> None:
     ).is_too_large
 
 
-def test_a_failure_without_words_has_a_summary() -> None:
+def test_a_failure_without_a_message_has_a_summary() -> None:
     assert Failure("").summary == "no reason given"
 
 

@@ -1,4 +1,4 @@
-"""Rollovers under way on a real Kafka."""
+"""Rollovers under traffic on a real Kafka."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def first_introductions(broker: Broker) -> list[int]:
 def test_rollovers_lose_nothing_and_keep_the_order(
     spark: SparkSession, broker: Broker, tmp_path: Path
 ) -> None:
-    """Numbered messages all the time, until three generations have taken over; a new shape comes meanwhile."""
+    """Publish continuously across three generations, adding a new filter shape meanwhile."""
     broker.create_nodes("n1", "n2")
     broker.subscribe("c1", "r/#", "n1")
     broker.subscribe("c2", "elsewhere", "n2")

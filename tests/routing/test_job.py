@@ -106,7 +106,7 @@ def test_failover_loses_nothing_and_keeps_the_order(broker, tmp_path):
         (["--kafka", "k:1", "--checkpoint", "c", "--trigger", "often"], "available-now"),
     ],
 )
-def test_bad_arguments_are_told(
+def test_invalid_arguments_are_rejected(
     arguments: list[str], sentence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):

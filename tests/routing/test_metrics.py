@@ -9,7 +9,7 @@ from tests.docs.metrics_page import page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 
 
-def test_what_happens_is_told() -> None:
+def test_router_events_update_the_metrics() -> None:
     metrics = RouterMetrics()
     metrics.began(7)
     metrics.surveyed(Survey(frozenset(), frozenset(), 12, {0: 5, 1: 9}))
@@ -27,7 +27,7 @@ def test_what_happens_is_told() -> None:
     assert found.items() <= page_metrics("router").items()
 
 
-def test_the_role_follows_the_chronicle():
+def test_role_metrics_follow_the_router_state():
     chronicle = Chronicle()
     registry = RouterMetrics(chronicle).registry
 

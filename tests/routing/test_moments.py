@@ -20,14 +20,14 @@ from tests.routing.broker import Broker
         ('{"1": 4, "0": 3}', Moment(offsets=((0, 3), (1, 4)))),
     ],
 )
-def test_what_can_be_said(text: str, moment: Moment) -> None:
+def test_valid_positions_are_parsed(text: str, moment: Moment) -> None:
     assert Moment.parse(text) == moment
 
 
 @pytest.mark.parametrize(
     "text", ["", "now", "-1", "{}", '{"0": -1}', '{"0": "x"}', '{"0"', "2025-13-01T00:00Z"]
 )
-def test_what_is_no_moment_is_told(text: str) -> None:
+def test_an_invalid_position_is_rejected(text: str) -> None:
     with pytest.raises(MomentError, match="use earliest"):
         Moment.parse(text)
 
@@ -38,7 +38,7 @@ def test_a_time_needs_its_zone() -> None:
 
 
 @pytest.mark.live
-def test_moments_of_a_log(broker: Broker) -> None:
+def test_positions_resolve_to_offsets(broker: Broker) -> None:
     name = broker.topics.publishes
     for at_ms in (1_000_000, 2_000_000, 3_000_000):
         broker.producer.produce(name, b"", b"k", partition=0, timestamp=at_ms)

@@ -1,4 +1,4 @@
-"""Routes of all kinds, by QoS: the same plan on batch and stream says what the contracts say, on a real Kafka."""
+"""Batch and streaming plans route every kind and QoS as the contracts specify, on a real Kafka."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The whole plan on a batch: who gets what, and that nothing that a producer writes can make it fail."""
+"""The whole plan on a batch: routing results, and tolerance of malformed records."""
 
 from __future__ import annotations
 
@@ -181,7 +181,7 @@ def test_a_record_of_the_persisted_log_is_golden(spark: SparkSession, qos: int) 
     }  # fmt: skip
 
 
-def test_what_cannot_be_routed_is_dropped(spark: SparkSession) -> None:
+def test_unroutable_records_are_dropped(spark: SparkSession) -> None:
     unroutable = [
         {"key": None},
         {"key": b""},

@@ -124,7 +124,7 @@ def test_a_short_outage_pauses_nothing(cluster, router, monkeypatch):
 
 @pytest.mark.parametrize("replace_query", [Router.restart, Router.roll_over])
 @pytest.mark.parametrize(("ends", "start"), [((), 1_000), ((1_100, 1_200, 1_300), 1_200)])
-def test_a_recreated_topic_gets_all_since_it_was_last_but_once_missing(
+def test_a_recreated_topic_resumes_from_the_second_last_check_that_missed_it(
     cluster, router, replace_query, ends, start
 ):
     del cluster.topics[APP]

@@ -52,12 +52,12 @@ def test_each_trigger_routes_what_was_published_before_the_first_start(
             router.wait()
         else:
             assert router.started.wait(120)
-    # A restart goes on from the checkpoint, with another trigger too.
+    # A restart resumes from the checkpoint, even with another trigger.
     broker.publish("a/b", b"3")
     broker.flush()
     with running_router(spark, broker, tmp_path, "available-now") as router:
         router.wait()
-    # What was written when the router was stopped in mid-batch may come again before it.
+    # Duplicates from the interrupted batch may precede it.
     assert any(record.value == b"3" for record in broker.records(broker.topics.downlink("n2"), seconds=30))
 
 

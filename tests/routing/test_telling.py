@@ -48,7 +48,7 @@ def test_rollovers_and_failures() -> None:
     assert chronicle.changed.is_set()
 
 
-def test_what_spark_says_of_its_progress() -> None:
+def test_spark_progress_updates_routed_offsets() -> None:
     chronicle = Chronicle()
     for nothing in (
         None,
@@ -62,7 +62,7 @@ def test_what_spark_says_of_its_progress() -> None:
     assert chronicle.routed == {0: 5, 1: 7}
 
 
-def test_a_description(tmp_path: Path) -> None:
+def test_the_state_record_describes_the_router(tmp_path: Path) -> None:
     router = supervisor(tmp_path)
     router.plan = QueryPlan(
         frozenset({Shape(1, (0,), False)}),
@@ -78,7 +78,7 @@ def test_a_description(tmp_path: Path) -> None:
     assert describe(router, "realtime", Health())().routed == (10, 11)
 
 
-def test_what_a_router_dies_of_is_told(tmp_path, monkeypatch):
+def test_a_fatal_error_is_reported_in_the_state(tmp_path, monkeypatch):
     FakeCluster(monkeypatch)
     (tmp_path / "generation.json").write_text("no JSON")
     router = supervisor(tmp_path)

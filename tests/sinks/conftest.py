@@ -36,7 +36,7 @@ def publishes(kafka: LiveKafka, unique: Callable[[str], str]) -> Publishes:
 
 @pytest.fixture(scope="module", params=["redis", "sqlite"])
 def server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
-    """One of each family; that all kinds do the same is what tests/stores is about."""
+    """One backend of each family; tests/stores checks that all behave alike."""
     with running(request.param) as server:
         yield server
 

@@ -27,7 +27,7 @@ class Log:
     bootstrap: str
     topics: KafkaTopics
     partitions: int
-    """How many to create it with; 0: it exists."""
+    """The number of partitions to create; 0 if the topic exists."""
     written: list[tuple[int, int, bytes | None, bytes | None, h.Headers]] = field(default_factory=list)
     """Partition, offset, key, value, headers."""
     _source_offset: int = 0

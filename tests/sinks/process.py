@@ -20,7 +20,7 @@ def sink_process(
     environment: Mapping[str, str],
     further_jars: Sequence[Path] = (),
 ) -> AbstractContextManager[subprocess.Popen[str]]:
-    """Start it, with its variables and jars beside what Spark needs; whatever is left is gone when the block ends."""
+    """Start the job with extra variables and jars, and kill it when the block ends."""
     variables = {
         **submit_environment(place, "local[2]", further_jars),
         "PYSPARK_PYTHON": sys.executable,

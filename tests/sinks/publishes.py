@@ -16,7 +16,7 @@ from tests.new_topics import await_leaders
 
 HOUR_MS = 3_600_000
 FIRST_MS = 1_780_000_000_000 // HOUR_MS * HOUR_MS
-"""The beginning of an hour that is long over."""
+"""The start of an hour in the distant past."""
 
 
 @dataclass

@@ -34,7 +34,7 @@ class Sink:
     errors: list[BaseException]
 
     def wait(self) -> None:
-        """Wait until the sink has ended by itself; raise what it died of."""
+        """Wait for the sink to exit, and re-raise its error."""
         self.thread.join(PATIENCE)
         assert not self.thread.is_alive()
         if self.errors:
@@ -91,7 +91,7 @@ def wait_for_end(log: Log, store: Store) -> None:
 
 
 def stored(log: Log, store: Store) -> dict[str, tuple[list[int], set[int]]]:
-    """What the store holds for each client, as `Log.owed` says it."""
+    """Each client's stored state, in the format of `Log.owed`."""
     held = {}
     for client in log.owed():
         backlog = store.backlog(log.partition_of(client), client)
@@ -100,7 +100,7 @@ def stored(log: Log, store: Store) -> dict[str, tuple[list[int], set[int]]]:
 
 
 def empty(settings: StoreSettings) -> None:
-    """Take all that a store holds away from it, as if its disk were lost."""
+    """Empty a store, as if its disk were lost."""
     if settings.url.startswith("redis"):
         with redis.Redis.from_url(settings.url) as client:
             client.flushall()
@@ -112,7 +112,7 @@ def empty(settings: StoreSettings) -> None:
 
 
 def kept_copy(settings: StoreSettings) -> Callable[[], None]:
-    """Copy all that a store holds; what is returned puts the copy back, while nobody uses the store."""
+    """Back up a store; the returned function restores it, and needs the store to be idle."""
     if settings.url.startswith("redis"):
         with redis.Redis.from_url(settings.url) as client:
             dumped = [(key, client.dump(key)) for key in client.scan_iter(f"{settings.prefix}:*")]
@@ -130,7 +130,7 @@ def kept_copy(settings: StoreSettings) -> Callable[[], None]:
         connection.execute(f"VACUUM INTO '{copy}'")
 
     def put_back_file() -> None:
-        # Into the file that is there: this session's workers live on, unlike those of a sink that was stopped.
+        # Restore in place: unlike a stopped sink's workers, this session's keep running.
         with closing(sqlite3.connect(copy)) as source, closing(sqlite3.connect(file)) as target:
             source.backup(target)
 

@@ -1,4 +1,4 @@
-"""From a sink's trouble to what operators see, through a mock Kafka; Spark is a stand-in."""
+"""Sink failures reach operators, with a mock Kafka and a fake Spark."""
 
 import queue
 import time

@@ -30,7 +30,7 @@ def job(log: Log, settings: StoreSettings, place: Path) -> Iterator[subprocess.P
 @pytest.mark.live
 @pytest.mark.timeout(400)
 @pytest.mark.system
-def test_kill_loses_nothing_and_doubles_nothing(log: Log, tmp_path: Path) -> None:
+def test_a_kill_causes_no_loss_or_duplicates(log: Log, tmp_path: Path) -> None:
     settings = StoreSettings(f"sqlite:///{tmp_path / 'store.db'}", log.topics.prefix)
     with job(log, settings, tmp_path) as process:
         wait_until_started(process)
@@ -71,7 +71,7 @@ def test_arguments(monkeypatch: pytest.MonkeyPatch) -> None:
         (["--kafka", "k:1", "--store", "redis://s", "--trigger", "realtime"], "available-now"),
     ],
 )
-def test_bad_arguments_are_told(
+def test_invalid_arguments_are_rejected(
     arguments: list[str], sentence: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("SLUICEMQ_STORE", raising=False)

@@ -10,7 +10,7 @@ from tests.sinks.log import Log
 
 
 @pytest.mark.live
-def test_ends(log: Log) -> None:
+def test_end_offsets(log: Log) -> None:
     log.messages("c", 3)
     ends = log_ends(log.bootstrap, log.topics.persisted)
     assert sorted(ends.values()) == [0, 3]
@@ -18,13 +18,13 @@ def test_ends(log: Log) -> None:
         log_ends(log.bootstrap, "no-such-topic")
 
 
-def test_kafka_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreachable_kafka_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sinks.log.METADATA_TIMEOUT_SECONDS", 0.2)
     with pytest.raises(LogUnavailableError, match=r"Kafka at 127\.0\.0\.1:1 is unavailable"):
         log_ends("127.0.0.1:1", "t")
 
 
-def test_a_store_that_is_ahead() -> None:
+def test_a_store_ahead_of_the_log_is_rejected() -> None:
     check_ends({0: 5, 1: None, 2: 0}, {0: 5, 1: 9, 2: 3}, "t")
     with pytest.raises(StoreAheadError, match="offset 6 of t partition 0, which ends at 5"):
         check_ends({0: 6}, {0: 5}, "t")

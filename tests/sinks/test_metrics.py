@@ -66,7 +66,7 @@ def supervisor(monkeypatch: pytest.MonkeyPatch) -> Supervisor:
     return cast(Supervisor, played)
 
 
-def test_the_destination_is_up_to_date_behind_or_away(
+def test_the_store_check_reports_lag_and_outages(
     supervisor: Supervisor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     destination = cast(PlayedDestination, supervisor.destination)
@@ -90,7 +90,7 @@ def test_the_destination_is_up_to_date_behind_or_away(
     assert check() is not None
 
 
-def test_a_scrape_is_what_the_page_says(supervisor: Supervisor) -> None:
+def test_scraped_metrics_match_the_documentation(supervisor: Supervisor) -> None:
     check = StoreCheck(supervisor, 60.0)
     check()
     supervisor.progress.batches += 1
@@ -110,6 +110,6 @@ def test_a_scrape_is_what_the_page_says(supervisor: Supervisor) -> None:
     assert 'sluicemq_sink_last_batch_duration_seconds{sink="persisted"} 0.25' in text
 
 
-def test_without_a_query(supervisor: Supervisor) -> None:
+def test_the_query_check_fails_without_a_query(supervisor: Supervisor) -> None:
     assert QueryCheck(supervisor)() is not None
     assert last_progress(supervisor) is None

@@ -33,7 +33,7 @@ def store(settings: StoreSettings) -> Iterator[Store]:
         yield store
 
 
-def test_messages_minus_acknowledgements(
+def test_only_unacknowledged_messages_are_stored(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
     online, offline, halfway = (
@@ -63,7 +63,7 @@ def test_messages_minus_acknowledgements(
     assert stored(log, store) == log.owed()
 
 
-def test_an_acknowledgement_in_the_same_batch_costs_the_store_its_position_alone(
+def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
     spark: SparkSession, log: Log, settings: StoreSettings
 ) -> None:
     operations = []
@@ -74,10 +74,10 @@ def test_an_acknowledgement_in_the_same_batch_costs_the_store_its_position_alone
     assert store_all(spark, log, settings).progress.total.operations == 0
 
 
-def test_repeats_of_the_router_are_stored_once(
+def test_router_duplicates_are_stored_once(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
-    """Of what matches two filters the first record stands for both."""
+    """For a message that matches two filters, only the first record is stored."""
 
     def route(*offsets: int) -> list[int]:
         written = [
@@ -94,7 +94,9 @@ def test_repeats_of_the_router_are_stored_once(
     assert stored(log, store) == log.owed() == {"c": (kept, set())}
 
 
-def test_cleared(spark: SparkSession, log: Log, settings: StoreSettings, store: Store) -> None:
+def test_clearing_a_session_deletes_earlier_messages(
+    spark: SparkSession, log: Log, settings: StoreSettings, store: Store
+) -> None:
     old = log.messages("c", 3)
     log.received("c", old[0])
     store_all(spark, log, settings)
@@ -105,7 +107,7 @@ def test_cleared(spark: SparkSession, log: Log, settings: StoreSettings, store: 
     assert stored(log, store) == log.owed() == {"c": (new, set())}
 
 
-def test_what_cannot_be_read_is_passed_over_and_counted(
+def test_unreadable_records_are_skipped_and_counted(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
     first = log.message("c")
@@ -130,7 +132,7 @@ def test_the_limit_drops_the_oldest(
     assert stored(log, store) == {"c": (offsets[10:], set())}
 
 
-def test_random_traffic_while_the_sink_is_ended_and_started(
+def test_random_traffic_across_sink_restarts(
     spark: SparkSession, log: Log, settings: StoreSettings, store: Store
 ) -> None:
     done = threading.Event()
@@ -164,7 +166,7 @@ def test_random_traffic_while_the_sink_is_ended_and_started(
     assert stored(log, store) == log.owed()
 
 
-def test_a_store_that_is_away_is_waited_for(
+def test_the_sink_waits_for_an_unavailable_store(
     spark: SparkSession, log: Log, settings: StoreSettings, server: StoreServer
 ) -> None:
     with running_sink(spark, log, settings) as sink:
@@ -201,9 +203,7 @@ def test_an_emptied_store_is_rebuilt_from_the_log(
         assert sink.supervisor.restarts >= 1
 
 
-def test_a_store_that_is_restored_from_an_older_copy_goes_on_from_there(
-    spark: SparkSession, log: Log, settings: StoreSettings
-) -> None:
+def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
     first = log.messages("c", 10)
     log.received("c", first[5])
     store_all(spark, log, settings)

@@ -10,7 +10,7 @@ from sinks.outcomes import Counters
 from sinks.progress import Progress
 
 
-def test_lines(caplog: pytest.LogCaptureFixture) -> None:
+def test_summaries_are_rate_limited(caplog: pytest.LogCaptureFixture) -> None:
     now = 0.0
     progress = Progress(clock=lambda: now)
     with caplog.at_level(logging.INFO):

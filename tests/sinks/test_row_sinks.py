@@ -34,7 +34,7 @@ PATIENCE = 150.0
 
 
 def append_all(spark: SparkSession, sink: RowSink) -> Supervisor:
-    """Store all that is there by now."""
+    """Store the log up to its current end."""
     supervisor = sink.supervised(spark, lambda: None)
     supervisor.run()
     return supervisor
@@ -88,7 +88,7 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
 @pytest.mark.live
 @pytest.mark.timeout(400)
 @pytest.mark.system
-def test_kill_loses_no_message_and_doubles_none(publishes: Publishes, tmp_path: Path) -> None:
+def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/messages.db"
     arguments = [
         "--kafka",
@@ -122,7 +122,7 @@ def test_kill_loses_no_message_and_doubles_none(publishes: Publishes, tmp_path: 
 @pytest.mark.live
 @pytest.mark.timeout(400)
 @pytest.mark.system
-def test_kill_loses_no_statistics_and_doubles_none(
+def test_a_kill_neither_loses_nor_duplicates_statistics(
     kafka: LiveKafka, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
     topics, url = KafkaTopics(unique("t")), f"sqlite:///{tmp_path}/statistics.db"
@@ -137,7 +137,7 @@ def test_kill_loses_no_statistics_and_doubles_none(
                 record = HistoricalRecord(node, at_ms, {"publishes": at_ms, "durable": 2 * at_ms})
                 key, value = historical_record.encode(record)
                 producer.produce(topics.historical, value, key)
-            producer.produce(topics.historical, b"{}", b"gw1")  # is passed over
+            producer.produce(topics.historical, b"{}", b"gw1")  # is skipped
         assert producer.flush(60) == 0
 
     arguments = ["--kafka", kafka.bootstrap, "--topic-prefix", topics.prefix, "--interval-ms", "10"]
@@ -173,7 +173,7 @@ def test_kill_loses_no_statistics_and_doubles_none(
         (["--kafka", "k:1", "--database", "sqlite:///x", "--topic-prefix", "a b"], "prefix"),
     ],
 )
-def test_bad_arguments_are_told(
+def test_invalid_arguments_are_rejected(
     arguments: list[str], sentence: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(messages_job.URL_VARIABLE, raising=False)

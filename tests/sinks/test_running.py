@@ -46,7 +46,7 @@ class Supervised:
 
 @pytest.fixture(autouse=True)
 def spark(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
-    """No session: none of this is Spark's. Handlers of signals stay as they are."""
+    """Replace the Spark session with a mock, and leave the signal handlers unchanged."""
     session = MagicMock()
     monkeypatch.setattr(running, "SparkSession", session)
     monkeypatch.setattr("sinks.running.signal.signal", lambda *_: None)
@@ -63,7 +63,7 @@ def sink(*errors: Exception, ends: bool = True) -> tuple[Sink, list[Supervised]]
     return Sink(f"sink {id(made)}", {}, supervised), made  # type: ignore[arg-type]
 
 
-def test_one_gives_up_and_is_tried_again(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_failed_sink_is_retried(capsys: pytest.CaptureFixture[str]) -> None:
     (failing, _), (healthy, _) = sink(SinkFailedError("no room left")), sink()
     assert run_sinks("both", [failing, healthy], QUIET, retry_seconds=0) == 0
     said = capsys.readouterr()
@@ -71,19 +71,19 @@ def test_one_gives_up_and_is_tried_again(capsys: pytest.CaptureFixture[str]) -> 
     assert said.err == "The sink has stopped: no room left\n"
 
 
-def test_one_gives_up_and_the_other_goes_on(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_failed_sink_does_not_stop_the_other(capsys: pytest.CaptureFixture[str]) -> None:
     (failing, _), (healthy, made) = sink(SinkFailedError("no room left")), sink()
     assert run_sinks("both", [failing, healthy], QUIET, retry_seconds=None) == 1
     assert [each.runs for each in made] == [1]
     assert STARTED not in capsys.readouterr().out
 
 
-def test_the_process_exits_when_all_have_given_up():
+def test_the_process_exits_when_all_sinks_have_failed():
     sinks = [sink(SinkFailedError("no pandas"))[0] for _ in range(2)]
     assert run_sinks("both", sinks, QUIET, retry_seconds=30) == 1
 
 
-def test_the_jvms_end_is_the_end_of_all(capsys: pytest.CaptureFixture[str], spark: MagicMock) -> None:
+def test_a_jvm_exit_stops_all_sinks(capsys: pytest.CaptureFixture[str], spark: MagicMock) -> None:
     (dying, _), (healthy, made) = sink(Py4JNetworkError("gone")), sink(ends=False)
     assert run_sinks("both", [dying, healthy], QUIET) == 1
     assert made[0].stops_within(0)
@@ -91,7 +91,7 @@ def test_the_jvms_end_is_the_end_of_all(capsys: pytest.CaptureFixture[str], spar
     assert spark.builder.appName.called
 
 
-def test_while_one_waits_to_be_tried_again_all_may_be_stopped() -> None:
+def test_a_jvm_exit_interrupts_the_retry_delay() -> None:
     (failing, waiting), (dying, _) = sink(SinkFailedError("x"), ends=False), sink(Py4JNetworkError("gone"))
     assert run_sinks("both", [failing, dying], QUIET, retry_seconds=600) == 1
     assert waiting[0].runs <= 1

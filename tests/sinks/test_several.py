@@ -23,7 +23,7 @@ def names(*arguments: str) -> list[str]:
     return [sink.name for sink in parse_arguments([*KAFKA, *arguments])[0]]
 
 
-def test_what_is_named_is_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_configured_sinks_run(monkeypatch: pytest.MonkeyPatch) -> None:
     assert names("--archive", "there") == ["sluicemq-archive"]
     monkeypatch.setenv("SLUICEMQ_STORE", "redis://there")
     assert names() == ["sluicemq-sink"]
@@ -34,7 +34,7 @@ def test_what_is_named_is_run(monkeypatch: pytest.MonkeyPatch) -> None:
     ]
 
 
-def test_none_of_them_need_another_spark() -> None:
+def test_spark_settings_of_the_sinks_do_not_conflict() -> None:
     arguments = ["--store", "s", "--archive", "a", "--message-store", "m", "--statistics-store", "s"]
     settings: dict[str, object] = {}
     for sink in parse_arguments([*KAFKA, *arguments])[0]:
@@ -42,7 +42,7 @@ def test_none_of_them_need_another_spark() -> None:
             assert settings.setdefault(name, value) == value
 
 
-def test_what_gives_up_is_tried_again_where_they_run_on() -> None:
+def test_failed_sinks_are_retried_except_with_available_now() -> None:
     assert parse_arguments([*KAFKA, "--archive", "a"])[2] == RETRY_SECONDS
     assert parse_arguments([*KAFKA, "--archive", "a", "--trigger", "available-now"])[2] is None
 
@@ -54,7 +54,7 @@ def test_what_gives_up_is_tried_again_where_they_run_on() -> None:
         (["--archive", "a", "--topic-prefix", "a b"], "prefix"),
     ],
 )
-def test_bad_arguments_are_told(
+def test_invalid_arguments_are_rejected(
     arguments: list[str], sentence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):

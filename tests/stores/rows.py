@@ -17,7 +17,7 @@ def message(
     value: bytes | None = None,
     headers: Sequence[tuple[str, bytes | None]] = HEADERS,
 ) -> Message:
-    """A message whose source offset is its own, so none repeats another."""
+    """A message with a unique source offset, so that it is not a duplicate."""
     return Message(
         offset, client_id, 0, offset, "t", "f", b"%d" % offset if value is None else value, headers
     )

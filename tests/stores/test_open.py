@@ -56,20 +56,20 @@ def test_no_password_is_shown(url: str, without: str) -> None:
         ("postgresql://h:port/db", "invalid store URL"),
     ],
 )
-def test_a_url_that_names_no_store_is_refused_in_one_sentence(url: str, said: str) -> None:
+def test_an_invalid_url_is_rejected(url: str, said: str) -> None:
     with pytest.raises(StoreUrlError, match=said) as caught:
         open_store(url)
     assert "\n" not in str(caught.value)
 
 
 @pytest.mark.parametrize("scheme", ["redis", "redis+cluster", "redis+sentinel", "postgresql"])
-def test_nobody_answers(scheme: str) -> None:
+def test_an_unreachable_server_is_reported_without_the_password(scheme: str) -> None:
     with pytest.raises(StoreUnavailableError, match=r"\*\*\*@127") as caught:
         open_store(f"{scheme}://me:{PASSWORD}@127.0.0.1:{free_port()}" + "/db" * ("cluster" not in scheme))
     assert PASSWORD not in str(caught.value)
 
 
-def test_a_file_that_is_no_database(tmp_path: Path) -> None:
+def test_a_non_database_file_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "store.db").write_text("no database at all " * 100)
     with pytest.raises(StoreUnavailableError, match="file is not a database"):
         open_store(f"sqlite:///{tmp_path}/store.db")
@@ -115,7 +115,7 @@ def _opened(url: str) -> Store:
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
-def test_several_may_make_the_tables_at_once(kind: str) -> None:
+def test_concurrent_table_creation(kind: str) -> None:
     with running(kind) as server:
         arguments = server.fresh()
         opened: list[Store] = []
@@ -131,7 +131,7 @@ def test_several_may_make_the_tables_at_once(kind: str) -> None:
             store.close()
 
 
-def test_migrations_lead_to_the_tables(tmp_path: Path) -> None:
+def test_migrations_match_the_models(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/store.db"
     open_store(url).close()
     engine = create_engine(url)

@@ -31,7 +31,7 @@ from tests.stores.servers import PASSWORD, StoreServer, running
 
 
 class TestStore:
-    def test_it_begins_empty(self, store: Store) -> None:
+    def test_a_new_store_is_empty(self, store: Store) -> None:
         assert store.partition_position(0) is None
         assert store.backlog(0, "a") == ClientBacklog([], set(), None)
         assert store.waiting(0, "a") == WaitingCounts(0, 0, None)
@@ -41,14 +41,14 @@ class TestStore:
         write(store, message(0, value=bytes(16 << 20)))
         assert len(store.backlog(0, "a").messages[0].value) == 16 << 20
 
-    def test_messages_come_back_in_the_log_s_order(self, store: Store) -> None:
+    def test_messages_are_read_in_log_order(self, store: Store) -> None:
         write(store, message(0), message(3, "b"), message(9))
         write(store, message(10), message(100))
         assert offsets(store) == [0, 9, 10, 100]
         assert offsets(store, "b") == [3]
         assert store.backlog(0, "a").messages[1] == StoredMessage(9, b"9", stored_headers.encode(HEADERS))
 
-    def test_order_outlives_the_wrap_of_packet_ids(self, store: Store) -> None:
+    def test_order_survives_packet_id_wraparound(self, store: Store) -> None:
         places = [65_530, 65_534, 65_535, 65_536, 131_069, 131_070, 2**40]
         for place in places:
             write(store, message(place))
@@ -74,7 +74,7 @@ class TestStore:
         store.write(0, batch)
         assert (offsets(store), store.backlog(0, "a").received) == ([3], {1})
 
-    def test_acknowledged_messages_go(self, store: Store) -> None:
+    def test_acknowledged_messages_are_deleted(self, store: Store) -> None:
         write(store, message(0), message(1), message(2))
         write(store, acked(3, 1, 77), message(4))
         assert offsets(store) == [0, 2, 4]
@@ -93,7 +93,7 @@ class TestStore:
         write(store, message(0), received(1, 0))
         assert (offsets(store), store.backlog(0, "a").received) == ([], {0})
 
-    def test_cleared_takes_one_client_s_all_below_it(self, store: Store) -> None:
+    def test_clearing_deletes_only_that_clients_earlier_messages(self, store: Store) -> None:
         write(store, message(0), message(1), message(2, "b"))
         write(store, received(3, 1), received(4, 2, client_id="b"))
         write(store, message(5), cleared(6), message(7))
@@ -112,7 +112,7 @@ class TestStore:
         assert backlog.received == {0}, "a mark never goes by the limit: the client waits for its PUBREL"
         assert store.counts() == StoreCounts(2, 4, 11)
 
-    def test_messages_past_their_time_are_not_read_and_then_dropped(self, store: Store, clock: Clock) -> None:
+    def test_expired_messages_are_hidden_and_then_dropped(self, store: Store, clock: Clock) -> None:
         write(store, message(0), message(1, "b"))
         clock.now += 40
         write(store, message(2))
@@ -123,7 +123,7 @@ class TestStore:
         assert store.counts() == StoreCounts(1, 1, 0)
         assert store.drop_expired() == 0
 
-    def test_what_waits_is_counted_as_it_would_be_read(self, store: Store, clock: Clock) -> None:
+    def test_queue_counts_match_the_backlog(self, store: Store, clock: Clock) -> None:
         write(store, *(message(place) for place in range(25)), message(25, "b"))
         clock.now += 40
         write(store, message(26), message(27), received(28, 3), received(29, 26))
@@ -134,20 +134,20 @@ class TestStore:
         assert counted(store) == WaitingCounts(1, 2, 30)
         assert counted(store, "b") == WaitingCounts(0, 0, 30)
 
-    def test_partitions_are_apart(self, store: Store) -> None:
+    def test_partitions_are_independent(self, store: Store) -> None:
         write(store, message(0), partition=0)
         write(store, message(0), message(1), partition=3)
         assert (offsets(store), offsets(store, partition=3)) == ([0], [0, 1])
         assert store.partition_position(1) is None
         assert store.counts() == StoreCounts(2, 3, 0)
 
-    def test_anything_goes_as_a_client_id(self, store: Store) -> None:
+    def test_special_characters_in_client_ids(self, store: Store) -> None:
         names = ["", "{p1}", "}:position", "a:b:messages:*", "é \U0001f600", "'; --", "x" * 300]
         write(store, *(message(place, name) for place, name in enumerate(names)))
         assert [offsets(store, name) for name in names] == [[place] for place in range(len(names))]
         assert store.counts() == StoreCounts(len(names), len(names), 0)
 
-    def test_positions_tell_all_of_the_repeats_and_a_backlog_its_client_s(self, store: Store) -> None:
+    def test_deduplication_state_is_read_per_partition_and_per_client(self, store: Store) -> None:
         fold = PartitionFold(None)
         for record in (message(0), message(1, "b"), message(2, 'q"'), message(3, "b")):
             fold.take(record)
@@ -173,7 +173,7 @@ class TestStore:
         store.write(0, second)
         assert offsets(store) == [1, 3]
 
-    def test_a_batch_from_elsewhere_is_refused(self, store: Store) -> None:
+    def test_a_batch_from_a_stale_position_is_rejected(self, store: Store) -> None:
         first = batch_for(store, message(0), message(1))
         other = batch_for(store, message(0), message(1), message(2))
         store.write(0, first)
@@ -209,10 +209,8 @@ class TestStore:
             assert len(refused) == partition + 1
             assert len(offsets(store, partition=partition)) == 5 + (1 - refused[-1])
 
-    def test_reads_are_consistent_while_writes_go_on(
-        self, store: Store, reopen: Callable[..., Store]
-    ) -> None:
-        """Each batch acknowledges the message before it and brings one: a read sees one, just below its place."""
+    def test_reads_are_consistent_during_writes(self, store: Store, reopen: Callable[..., Store]) -> None:
+        """Each batch acknowledges one message and adds one, so a read sees exactly the last before its position."""
         write(store, message(0))
         done = threading.Event()
 
@@ -246,7 +244,7 @@ class TestStore:
         ),
     )
     @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-    def test_any_bytes_come_back(
+    def test_arbitrary_bytes_round_trip(
         self, store: Store, value: bytes, headers: list[tuple[str, bytes | None]]
     ) -> None:
         position = store.partition_position(0)
@@ -270,7 +268,7 @@ class TestStore:
         write(store, *healthy)
         assert store.operations - before <= 10
 
-    def test_a_restarted_server_has_everything(self, server: StoreServer, store: Store) -> None:
+    def test_data_survives_a_server_restart(self, server: StoreServer, store: Store) -> None:
         write(store, message(0), message(1))
         write(store, received(2, 0))
         before = (store.backlog(0, "a"), store.partition_position(0))
@@ -281,7 +279,7 @@ class TestStore:
 
 
 def counted(store: Store, client_id: str = "a") -> WaitingCounts:
-    """What waits for a client in partition 0, checked against what is read."""
+    """A client's queue counts in partition 0, checked against its backlog."""
     found, read = store.waiting(0, client_id), store.backlog(0, client_id)
     assert (found.messages, found.received) == (len(read.messages), len(read.received))
     assert read.position is not None
@@ -290,7 +288,7 @@ def counted(store: Store, client_id: str = "a") -> WaitingCounts:
 
 
 @pytest.mark.parametrize("kind", ["redis", "cluster", "postgresql"])
-def test_a_stopped_server_is_told_in_one_sentence_without_its_password(kind: str) -> None:
+def test_a_stopped_server_is_reported_without_its_password(kind: str) -> None:
     with running(kind) as server:
         arguments = server.fresh()
         store = open_store(**arguments)

@@ -27,7 +27,7 @@ QUEUED = numbered("queued", 20)
 PERSISTED_PARTITIONS = 4
 
 
-async def test_upgrade(tmp_path):
+async def test_upgrade_from_the_previous_release(tmp_path):
     release, data = Release(tmp_path / "release", SETTINGS), tmp_path / "data"
     with release.stack(data) as (old, store):
         open_deliveries = await leave_exchanges_open(old)

@@ -1,4 +1,4 @@
-"""Authentication providers by the API."""
+"""The API for authentication providers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.admin.cluster.house import GATEWAY, PlayedParts
 SECRET = "s" * 40
 
 
-def test_from_first_to_last(admin: TestClient, services: Services) -> None:
+def test_provider_lifecycle(admin: TestClient, services: Services) -> None:
     shown = admin.get("/authentication").json()
     assert (shown["providers"], shown["nodes"]) == (None, [])
     assert [one["name"] for one in shown["available"]] == ["basic", "x509", "jwt", "http", "scram"]
@@ -67,7 +67,7 @@ def test_invalid_settings_are_not_stored(admin: TestClient, services: Services) 
     assert services.providers.choices().order is None
 
 
-def test_nobody_lets_everybody_in_by_accident(admin: TestClient) -> None:
+def test_disabling_all_providers_needs_confirmation(admin: TestClient) -> None:
     refused = admin.put("/authentication/order", json={"providers": []})
     assert refused.status_code == 422
     assert "let_everybody_in" in refused.json()["detail"]
@@ -75,7 +75,7 @@ def test_nobody_lets_everybody_in_by_accident(admin: TestClient) -> None:
     assert meant.json()["providers"] == []
 
 
-def test_what_is_in_force_at_each_gateway(admin: TestClient, played: PlayedParts) -> None:
+def test_active_providers_are_listed_per_gateway(admin: TestClient, played: PlayedParts) -> None:
     played.states.say(
         replace(GATEWAY, authentication=Authentication(("basic",), "environment")),
         played.other("gw2", authentication=Authentication(("basic",), "database", "it cannot be")),

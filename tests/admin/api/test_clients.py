@@ -128,7 +128,7 @@ def test_clear(admin: TestClient) -> None:
 
 
 @pytest.mark.usefixtures("some")
-def test_subscriptions_of_one(admin: TestClient) -> None:
+def test_add_change_and_remove_a_subscription(admin: TestClient) -> None:
     for client_id in ("dev-1", "dev-3", "Dev-2"):
         given = {"filter": "n/+", "qos": 1, "retain_handling": 2, "subscription_id": 7}
         where = {"client_id": client_id}
@@ -164,7 +164,7 @@ def test_invalid_subscriptions(admin: TestClient) -> None:
 
 
 @pytest.mark.usefixtures("some")
-def test_queue_is_a_group(admin: TestClient) -> None:
+def test_queue_prefix_is_a_share_group(admin: TestClient) -> None:
     where = {"client_id": "dev-1"}
     made = admin.put("/client/subscriptions", params=where, json={"filter": "$queue/a"}).json()
     assert (made["filter"], made["share_group"], made["topic_filter"]) == ("$share/$queue/a", "$queue", "a")
@@ -173,7 +173,7 @@ def test_queue_is_a_group(admin: TestClient) -> None:
     assert admin.delete("/client/subscriptions", params=gone).status_code == 204
 
 
-def test_any_client_id_and_filter(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_special_characters_in_client_id_and_filter(admin: TestClient, cluster: PlayedCluster) -> None:
     cluster.connect(STRANGE)
     where = {"client_id": STRANGE}
     made = admin.put("/client/subscriptions", params=where, json={"filter": "ü/ ?&=%/+/#"})
@@ -231,7 +231,7 @@ LOOKS = [
 ]  # fmt: skip
 
 
-def test_a_view_that_is_not_ready(admin: TestClient, some: PlayedCluster) -> None:
+def test_an_unready_view_returns_503(admin: TestClient, some: PlayedCluster) -> None:
     for state in (LOADING, UNREACHABLE):
         some.follower.now = ViewStatus(state, "Kafka at k:9092 has not answered for 9 s", 7, 3)
         for path, params in LOOKS:
@@ -243,7 +243,7 @@ def test_a_view_that_is_not_ready(admin: TestClient, some: PlayedCluster) -> Non
         assert shown["sessions"] == 4
 
 
-def test_without_a_cluster_it_says_what_to_set(admin: TestClient, services: Services) -> None:
+def test_without_a_cluster_the_error_names_the_option(admin: TestClient, services: Services) -> None:
     services.clients = None
     for path, params in LOOKS:
         answer = admin.get(path, params=params)
@@ -253,7 +253,7 @@ def test_without_a_cluster_it_says_what_to_set(admin: TestClient, services: Serv
     assert admin.get("/credentials").status_code == 200
 
 
-def test_the_view_counts(admin: TestClient, some: PlayedCluster) -> None:
+def test_the_view_reports_its_counts(admin: TestClient, some: PlayedCluster) -> None:
     some.follower.now = replace(some.follower.now, loaded_in_ms=12)
     shown = admin.get("/view").json()
     assert (shown["sessions"], shown["connected"], shown["subscriptions"]) == (4, 3, 2)

@@ -1,4 +1,4 @@
-"""Overview, gateways, router, Kafka and statistics by the API."""
+"""The API for the overview, gateways, router, Kafka and statistics."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str
 
 
 @pytest.mark.parametrize("route", ROUTES)
-def test_a_kafka_that_has_never_answered(admin: TestClient, played: PlayedParts, route: str) -> None:
+def test_unreachable_kafka_returns_503(admin: TestClient, played: PlayedParts, route: str) -> None:
     played.states.is_read, played.states.trouble, played.kafka.is_gone = False, GONE, True
     answer = admin.get(route)
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "5")
     assert "Kafka" in answer.json()["detail"]
 
 
-def test_the_overview_outlives_kafka(admin: TestClient, played: PlayedParts) -> None:
+def test_the_overview_works_during_a_kafka_outage(admin: TestClient, played: PlayedParts) -> None:
     played.states.say(GATEWAY, ROUTER)
     played.states.trouble, played.kafka.is_gone = GONE, True
     shown = admin.get("/overview").json()
@@ -168,7 +168,7 @@ def test_kafka_topics(admin: TestClient, played: PlayedParts) -> None:
     assert [one["name"] for one in paged["items"]] == sorted(by_name)[3:5]
 
 
-def test_readers(admin: TestClient, played: PlayedParts) -> None:
+def test_consumer_groups_and_their_lag(admin: TestClient, played: PlayedParts) -> None:
     played.states.say(GATEWAY, ROUTER)
     offsets = {(REQUESTS, 0): (7, ""), ("gone", 0): (3, "")}
     played.kafka.known_groups = {
@@ -192,7 +192,7 @@ def test_readers(admin: TestClient, played: PlayedParts) -> None:
     assert admin.get("/kafka/groups", params={"search": "somebody"}).json()["total"] == 1
 
 
-def test_a_sink_whose_database_does_not_answer(admin: TestClient, played: PlayedParts) -> None:
+def test_an_unavailable_sink_database_is_reported(admin: TestClient, played: PlayedParts) -> None:
     played.cluster.sinks._urls = SinkUrls(messages="sqlite:////nowhere/at-all.db")
     [sink] = admin.get("/kafka/groups", params={"search": "sink"}).json()["items"]
     assert (sink["state"], sink["lag"]) == ("database unavailable", None)
@@ -239,7 +239,7 @@ def test_invalid_statistics_queries(admin: TestClient, played: PlayedParts, quer
     assert says in answer.json()["detail"]
 
 
-def test_statistics_that_are_not_known(admin: TestClient, played: PlayedParts) -> None:
+def test_statistics_need_a_statistics_store(admin: TestClient, played: PlayedParts) -> None:
     played.cluster.sinks._urls = SinkUrls()
     answer = admin.get("/statistics?counter=a")
     assert answer.status_code == 503

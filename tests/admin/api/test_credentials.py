@@ -1,4 +1,4 @@
-"""Credentials by the API."""
+"""The API for credentials."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_lifecycle(admin: TestClient, services: Services) -> None:
         {"kind": "basic", "name": "n", "client_id": "c", "no_password": True},
     ],
 )
-def test_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
+def test_create_each_kind(admin: TestClient, given: dict[str, Any]) -> None:
     made = admin.post("/credentials", json=given)
     assert made.status_code == 201, made.text
     shown = made.json()

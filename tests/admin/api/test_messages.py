@@ -70,7 +70,7 @@ def test_payload_representations(admin: TestClient) -> None:
     assert admin.get("/retained/message", params={"topic": "a/3"}).status_code == 404
 
 
-def test_properties_come_whole(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_all_message_properties_are_shown(admin: TestClient, cluster: PlayedCluster) -> None:
     cluster.retain(PublishRecord("t", b"1", retain=True, properties=FULL))
     shown = admin.get("/retained/message", params={"topic": "t"}).json()
     assert shown["properties"] == {

@@ -69,5 +69,5 @@ def test_routes_require_authentication(nobody: TestClient, services: Services) -
             assert nobody.request(method, path).status_code == 401, (method, path)
 
 
-def test_every_exception_is_a_route(services: Services) -> None:
+def test_routes_with_special_access_exist(services: Services) -> None:
     assert set(routes(services)) >= OPEN | EVERYBODYS | ADMINISTRATORS

@@ -1,4 +1,4 @@
-"""Who would receive a message, by the API."""
+"""The API that lists a message's receivers."""
 
 from __future__ import annotations
 
@@ -14,13 +14,15 @@ from tests.admin.cluster.house import GATEWAY, PlayedParts
 
 
 def subscribe(cluster: PlayedCluster, *records: SubscriptionRecord) -> None:
-    """There are these subscriptions."""
+    """Add these subscriptions."""
     for record in records:
         key = subscription_record.encode_key(record.client_id, record.subscribed_filter)
         cluster.view.subscriptions.take(key, subscription_record.encode_value(record))
 
 
-def test_a_table_of_receivers(admin: TestClient, cluster: PlayedCluster, played: PlayedParts) -> None:
+def test_receivers_groups_and_exclusions_are_listed(
+    admin: TestClient, cluster: PlayedCluster, played: PlayedParts
+) -> None:
     played.states.say(replace(GATEWAY, share_strategies={"": "round_robin", "g": "sticky"}))
     played.kafka.bounds_of = {("tbmq.client.subscriptions", number): (0, 9) for number in (0, 1)}
     subscribe(

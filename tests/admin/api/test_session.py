@@ -13,7 +13,7 @@ from identity.roles import Role
 from tests.admin.api.conftest import PASSWORD, LogIn
 
 
-def test_a_fresh_install_lets_nobody_in_and_says_how_to_begin(nobody: TestClient) -> None:
+def test_a_fresh_install_rejects_logins_and_explains_setup(nobody: TestClient) -> None:
     for password in ("", "admin", "sysadmin", "public"):
         answer = nobody.post("/session", json={"name": "admin", "password": password})
         assert answer.status_code == 401
@@ -31,7 +31,7 @@ def test_login_and_logout(log_in: LogIn, services: Services) -> None:
     assert browser.get("/session").status_code == 401
 
 
-def test_the_cookie_is_the_browsers_alone(log_in: LogIn) -> None:
+def test_the_cookie_is_httponly_and_samesite(log_in: LogIn) -> None:
     browser = log_in(Role.VIEWER)
     answer = browser.post("/session", json={"name": "viewer", "password": PASSWORD})
     cookie = answer.headers["set-cookie"].lower()
@@ -52,7 +52,7 @@ def test_csrf_is_rejected(log_in: LogIn) -> None:
     assert browser.post("/blocked", json=block, headers={CSRF_HEADER: right}).status_code == 201
 
 
-def test_a_programs_token(log_in: LogIn, services: Services) -> None:
+def test_api_token_access_and_revocation(log_in: LogIn, services: Services) -> None:
     browser = log_in(Role.OPERATOR)
     token = browser.post("/tokens", json={"name": "script"}).json()["token"]
     program = TestClient(
@@ -68,7 +68,7 @@ def test_a_programs_token(log_in: LogIn, services: Services) -> None:
         assert program.get("/blocked", headers={"Authorization": nonsense}).status_code == 401
 
 
-def test_too_many_wrong_passwords(log_in: LogIn) -> None:
+def test_failed_logins_are_rate_limited(log_in: LogIn) -> None:
     browser = log_in(Role.VIEWER)
     for _ in range(PER_USER.amount):
         wrong = browser.post("/session", json={"name": "viewer", "password": "wrong-password"})
@@ -79,7 +79,7 @@ def test_too_many_wrong_passwords(log_in: LogIn) -> None:
     assert browser.post("/session", json={"name": "first", "password": PASSWORD}).status_code == 200
 
 
-def test_ones_own_password(log_in: LogIn) -> None:
+def test_change_own_password(log_in: LogIn) -> None:
     browser = log_in(Role.VIEWER)
     assert browser.put("/password", json={"old": "wrong-password", "new": "another-one"}).status_code == 403
     assert browser.put("/password", json={"old": PASSWORD, "new": "short"}).status_code == 422
@@ -88,7 +88,7 @@ def test_ones_own_password(log_in: LogIn) -> None:
     assert browser.post("/session", json={"name": "viewer", "password": "another-one"}).status_code == 200
 
 
-def test_a_problem_never_shows_what_was_sent(log_in: LogIn) -> None:
+def test_validation_errors_do_not_echo_the_password(log_in: LogIn) -> None:
     answer = log_in(Role.ADMINISTRATOR).post(
         "/users", json={"name": ["x"], "role": "king", "password": "hunter2-hunter2"}
     )

@@ -27,7 +27,7 @@ class Command:
     def __init__(
         self, folder: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        """With a database that is not there yet, in `folder`."""
+        """Use a new database in `folder`."""
         self.folder = folder
         self.url = f"sqlite:///{folder}/identity.db"
         self._monkeypatch = monkeypatch
@@ -35,7 +35,7 @@ class Command:
         monkeypatch.setenv("SLUICEMQ_DATABASE", self.url)
 
     def __call__(self, line: str, *more: str, stdin: str | bytes = "") -> Result:
-        """Run it with the words of a line, and more words that may hold spaces; stdin is no terminal."""
+        """Run a command line, plus arguments that may contain spaces; stdin is not a terminal."""
         given = stdin if isinstance(stdin, bytes) else stdin.encode()
         self._monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(given), "utf-8"))
         self._monkeypatch.setattr(sys, "argv", ["sluicemq", *line.split(), *more])
@@ -46,7 +46,7 @@ class Command:
         return Result(code if isinstance(code, int) else 0, shown.out, shown.err)
 
     def without_database(self) -> Command:
-        """The same without SLUICEMQ_DATABASE, from now on."""
+        """Unset SLUICEMQ_DATABASE for later runs."""
         self._monkeypatch.delenv("SLUICEMQ_DATABASE")
         return self
 

@@ -49,13 +49,13 @@ def test_check(acl: Command, words: str, answer: str | None) -> None:
     assert result.status == (0 if answer else 1)
 
 
-def test_check_needs_names_that_the_rules_hold(acl: Command) -> None:
+def test_check_needs_values_for_placeholders(acl: Command) -> None:
     acl.works("acl add b publish own/${clientid}")
     assert "give --client-id" in acl.fails("acl check b publish own/c", status=2)
     acl.works("acl check b publish own/c --client-id c")
 
 
-def test_a_user_name_that_nothing_proves_counts_for_nothing(acl: Command) -> None:
+def test_an_unverified_user_name_grants_nothing(acl: Command) -> None:
     acl.works("acl add a publish of/${username}")
     assert acl("acl check a publish of/ann --username ann").status == 1
     acl.works("acl add b publish of/${username}")
@@ -89,7 +89,7 @@ def test_add_and_remove(acl: Command) -> None:
         ("list x", 1, "there are no credentials 'x'"),
     ],
 )
-def test_what_cannot_be(acl: Command, words: str, status: int, said: str) -> None:
+def test_invalid_arguments_are_rejected(acl: Command, words: str, status: int, said: str) -> None:
     assert said in acl.fails("acl", *words.split(), status=status)
 
 

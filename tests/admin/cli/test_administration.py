@@ -20,7 +20,7 @@ from tests.telemetry.scraping import Scrape
 
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:
-    """A database that is not there yet."""
+    """An environment with a new database."""
     return {**os.environ, "SLUICEMQ_DATABASE": f"sqlite:///{tmp_path}/identity.db"}
 
 
@@ -60,7 +60,7 @@ def test_it_serves_until_stopped(environment: dict[str, str]) -> None:
     assert "sluicemq users add NAME" in told
 
 
-def test_a_wrong_address(environment: dict[str, str]) -> None:
+def test_an_invalid_listen_address_is_rejected(environment: dict[str, str]) -> None:
     command = [sys.executable, "-m", "admin", "admin", "--listen", "here"]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
     assert ended.returncode == 2
@@ -70,6 +70,6 @@ def test_a_wrong_address(environment: dict[str, str]) -> None:
 @pytest.mark.parametrize(
     ("given", "says"), [({"store": "file:messages"}, "redis://"), ({"topic_prefix": "a b"}, "prefix")]
 )
-def test_a_cluster_that_cannot_be(tmp_path: Path, given: dict[str, str], says: str) -> None:
+def test_invalid_cluster_options_are_rejected(tmp_path: Path, given: dict[str, str], says: str) -> None:
     with pytest.raises(UsageError, match=says):
         administration(f"sqlite:///{tmp_path}/identity.db", "127.0.0.1:0", "127.0.0.1:1", **given)

@@ -14,7 +14,7 @@ from tests.admin.cli.identity_command import Command
 
 
 def blocks(sluicemq: Command) -> list[Block]:
-    """What the database has."""
+    """The stored blocks."""
     database = open_database(sluicemq.url)
     try:
         return BlockedClients(database).list()
@@ -47,7 +47,7 @@ def test_add_list_remove(sluicemq: Command) -> None:
 @pytest.mark.parametrize(
     ("duration", "seconds"), [("90s", 90), ("30m", 1800), ("12h", 43_200), ("7d", 604_800)]
 )
-def test_for_a_time(sluicemq: Command, duration: str, seconds: int) -> None:
+def test_a_duration_sets_the_expiry(sluicemq: Command, duration: str, seconds: int) -> None:
     before = int(time.time() * 1000)
     sluicemq.works("blocked", "add", "c", "--for", duration)
     after = int(time.time() * 1000)
@@ -68,7 +68,7 @@ def test_for_a_time(sluicemq: Command, duration: str, seconds: int) -> None:
         ("remove a --pattern", 1, "is not blocked by client-id pattern"),
     ],
 )
-def test_what_cannot_be(sluicemq: Command, words: str, status: int, said: str) -> None:
+def test_invalid_arguments_are_rejected(sluicemq: Command, words: str, status: int, said: str) -> None:
     assert said in sluicemq.fails("blocked", *words.split(), status=status)
 
 

@@ -19,7 +19,7 @@ SECRET = "s3cret-pw"
 
 
 def stored(sluicemq: Command, name: str) -> Credentials:
-    """What the database has."""
+    """The stored credentials."""
     database = open_database(sluicemq.url)
     try:
         return StoredCredentials(database).get(name)
@@ -81,7 +81,7 @@ def test_x509_and_scram(sluicemq: Command) -> None:
         assert verifier.stored_key.hex() not in listed
 
 
-def test_another_password(sluicemq: Command) -> None:
+def test_change_password(sluicemq: Command) -> None:
     sluicemq.works("credentials add a --client-id c --publish x --password-stdin", stdin="first\n")
     sluicemq.works("credentials password a --password-stdin", stdin=f"{SECRET}\r\n")
     one = stored(sluicemq, "a")
@@ -104,7 +104,7 @@ def test_without_password(sluicemq: Command) -> None:
     assert "authentication │ none" in sluicemq.works("credentials", "show", "guests").out
 
 
-def test_rules_by_names_that_the_credentials_do_not_fix(sluicemq: Command) -> None:
+def test_unverified_placeholders_get_a_warning(sluicemq: Command) -> None:
     added = sluicemq.works("credentials add a --username u --publish ${clientid}/${username} --no-password")
     assert added.err.count("Warning: these credentials") == 1
     assert "do not verify ${clientid}, so a client can choose any value" in added.err
@@ -168,7 +168,7 @@ def with_one(sluicemq: Command) -> Command:
         ("remove a", 1, "there are no credentials 'a'"),
     ],
 )
-def test_what_cannot_be(with_one: Command, words: str, status: int, said: str) -> None:
+def test_invalid_arguments_are_rejected(with_one: Command, words: str, status: int, said: str) -> None:
     error = with_one.fails("credentials", *words.split(), status=status, stdin=f"{SECRET}\n")
     assert said in error
     assert SECRET not in error
@@ -225,7 +225,7 @@ def test_remove(with_one: Command) -> None:
     assert "there" not in with_one.works("credentials", "list").out
 
 
-def test_names_are_shown_as_they_are(sluicemq: Command) -> None:
+def test_names_are_shown_verbatim(sluicemq: Command) -> None:
     sluicemq.works("credentials", "add", "[red]a[/red]", "--client-id", "x\x1b[2J\u202e", "--no-password")
     listed = sluicemq.works("credentials", "list").out
     assert "[red]a[/red]" in listed
@@ -233,9 +233,7 @@ def test_names_are_shown_as_they_are(sluicemq: Command) -> None:
     assert "\x1b" not in listed
 
 
-def test_the_database_is_the_owners_and_its_url_has_no_password_in_errors(
-    sluicemq: Command, tmp_path: Path
-) -> None:
+def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command, tmp_path: Path) -> None:
     sluicemq.works("credentials", "list")
     assert (tmp_path / "identity.db").stat().st_mode & 0o777 == 0o600
     for url, status in (

@@ -55,7 +55,7 @@ def test_address(text: str, address: tuple[str, int]) -> None:
 
 
 @pytest.mark.parametrize("text", ["1883", ":1883", "host:", "host:x", "host:65536", "host:-1", ""])
-def test_not_an_address(text: str) -> None:
+def test_an_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="give HOST:PORT"):
         parse_address(text)
 
@@ -84,7 +84,7 @@ def test_up_on_a_file(
     )
 
 
-def test_gateway_with_a_wrong_node(
+def test_gateway_rejects_an_invalid_node_id(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command(monkeypatch, "gateway", "--node", "a b", "--kafka", "127.0.0.1:1") == 2
@@ -106,7 +106,7 @@ def test_gateway_uses_the_listen_options(monkeypatch: pytest.MonkeyPatch) -> Non
     assert (plain.host, plain.port, plain.ws_host, plain.ws_port) == ("127.0.0.3", 3, "127.0.0.4", 4)
 
 
-def test_gateway_without_a_certificate_does_not_even_ask_kafka(
+def test_gateway_without_a_certificate_fails_before_contacting_kafka(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     gateway = ["gateway", "--node", "gw1", "--kafka", "127.0.0.1:1", "--listen-tls", "127.0.0.1:0"]

@@ -45,7 +45,7 @@ def test_mend_is_a_hidden_alias_of_reconcile(sluicemq: Command) -> None:
         (["a", "--properties", "x"], "topic property"),
     ],
 )
-def test_what_cannot_be(
+def test_invalid_arguments_are_rejected(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], arguments: list[str], error: str
 ) -> None:
     monkeypatch.setattr(sys, "argv", ["sluicemq", "share", "create", "--kafka", "127.0.0.1:1", *arguments])
@@ -60,7 +60,7 @@ NAMES = KafkaTopics("p")
 HASHED = NAMES.application_share("a_b")
 
 
-def test_kafka_and_a_database_compared() -> None:
+def test_topics_are_compared_with_the_database() -> None:
     topics = [
         KafkaTopic(NAMES.application_share("both"), 3),
         KafkaTopic(NAMES.application_share("more"), 6),

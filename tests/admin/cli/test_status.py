@@ -56,7 +56,7 @@ def whole() -> PlayedParts:
 
 
 @pytest.mark.parametrize("width", [60, 80, 120])
-def test_all_is_well(width: int) -> None:
+def test_a_healthy_cluster_fits_the_terminal_width(width: int) -> None:
     lines = shown(whole(), width)
     text = " ".join(" ".join(lines).split())
     for part in ("2 gateways", "healthy", "12.4 k messages/s", "4 connected of 9", "running, generation 4",
@@ -112,7 +112,7 @@ def run(played: PlayedParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> 
     return done.exit_code, done.stdout
 
 
-def test_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_once_exits_with_zero_when_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
     exit_status, text = run(whole(), monkeypatch, "--once")
     assert exit_status == 0
     assert "healthy" in text
@@ -200,10 +200,10 @@ def test_live_until_it_is_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
     status._live(played.cluster, 0.01)
     shown_last = screen.getvalue()
     assert "3004 connected of 3004" in shown_last
-    assert shown_last.endswith("\x1b[?25h\x1b[?1049l")  # the cursor and the screen are given back
+    assert shown_last.endswith("\x1b[?25h\x1b[?1049l")  # the cursor and the screen are restored
 
 
-def test_a_kafka_that_is_not_there() -> None:
+def test_unreachable_kafka_is_reported_without_a_traceback() -> None:
     command = [
         sys.executable, "-c",
         "import admin.cluster.states as s; s._FIRST_LOOK_SECONDS = 3.0; from admin.cli.main import main; main()",

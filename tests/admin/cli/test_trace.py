@@ -67,7 +67,7 @@ def test_a_remote_publish_joins_its_deliveries_by_its_id(order):
     assert "in the edge's uplink" in shown(view)
 
 
-def test_other_messages_are_apart_and_old_ones_make_room() -> None:
+def test_only_the_newest_messages_are_shown() -> None:
     view = TraceView()
     for number in range(MAX_MESSAGES + 3):
         view.take(step("routed", 1.0, message=f"0:{number}", filter="#", kafka=record("x", 1)))

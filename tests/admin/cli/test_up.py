@@ -128,7 +128,7 @@ def test_up(tmp_path: Path) -> None:
         process.wait()
         wait_until_all_are_gone(started)
 
-    # At once again, on the same folder and port; then a clean stop.
+    # Restart immediately on the same folder and port, then stop cleanly.
     with running_up(tmp_path, port, mark) as (process, ready):
         assert ready["mqtt"][0]["port"] == port
         started = processes(mark)

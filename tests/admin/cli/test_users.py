@@ -25,7 +25,7 @@ def test_help(sluicemq: Command, words: str) -> None:
     assert "Usage: " in sluicemq.works("users", *words.split(), "--help").out
 
 
-def test_a_fresh_install_has_nobody_and_says_how_to_begin(sluicemq: Command) -> None:
+def test_a_fresh_install_has_no_users_and_explains_setup(sluicemq: Command) -> None:
     assert "sluicemq users add NAME" in sluicemq.works("users", "list").err
     assert (
         "will be the first user"
@@ -39,7 +39,7 @@ def test_a_fresh_install_has_nobody_and_says_how_to_begin(sluicemq: Command) -> 
     assert SECRET not in listed.out
 
 
-def test_from_first_to_last(sluicemq: Command) -> None:
+def test_lifecycle(sluicemq: Command) -> None:
     sluicemq.works("users", "add", "ann", "--password-stdin", stdin=f"{SECRET}\n")
     assert may(sluicemq, "ann", SECRET)
     sluicemq.works("users", "password", "ann", "--password-stdin", stdin="another-password")
@@ -59,7 +59,9 @@ def test_from_first_to_last(sluicemq: Command) -> None:
         ("remove bob", "", 1, "there is no user 'bob'"),
     ],
 )
-def test_what_cannot_be(sluicemq: Command, words: str, stdin: str, status: int, said: str) -> None:
+def test_invalid_arguments_are_rejected(
+    sluicemq: Command, words: str, stdin: str, status: int, said: str
+) -> None:
     sluicemq.works("users", "add", "ann", "--password-stdin", stdin=SECRET)
     error = sluicemq.fails("users", *words.split(), status=status, stdin=stdin)
     assert said in error

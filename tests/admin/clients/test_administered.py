@@ -170,7 +170,7 @@ def test_an_answered_command_without_effect_times_out(house: House, monkeypatch:
         house.cluster.disconnect("id")
 
 
-def test_floors_are_the_newest_publishes(house: House) -> None:
+def test_newest_publish_offsets_per_partition(house: House) -> None:
     assert set(house.cluster.commands.newest_publishes()) == {-1}
     house.write(house.topics.publishes, b"t", b"1", partition=1)
     house.write(house.topics.publishes, b"t", b"2", partition=1)
@@ -199,13 +199,13 @@ def test_publishing_waits_for_the_scheduler(house: House) -> None:
     assert later - due >= 600_000  # returned without waiting
 
 
-def test_no_gateway_publishes(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_publishing_times_out_without_a_gateway(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(publishing, "TIMEOUT_SECONDS", 1.0)
     with pytest.raises(ClusterTimeoutError, match="Kafka has the message"):
         house.cluster.publisher.publish(PublishRecord("a", b"x"))
 
 
-def test_where_there_is_no_kafka(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reads_fail_while_kafka_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
     """Reads fail with the cause while the thread keeps retrying."""
     view, follower = follow_cluster("127.0.0.1:1", KafkaTopics())
     assert follower.status().state == LOADING

@@ -26,7 +26,7 @@ SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_pers
 AWAY = SessionRecord(OFFLINE, "gw1", "b", "c1", 60, 5, "DEVICE", 7, 9, True, sent=(1, 2, 3))
 
 
-def test_names_are_in_order_whatever_comes_and_goes() -> None:
+def test_names_stay_sorted_across_adds_and_removes() -> None:
     names, present = SortedNames(), set[str]()
     chance = random.Random(7)
     for step in range(3_000):
@@ -65,7 +65,7 @@ def test_patterns_do_not_backtrack_exponentially() -> None:
     assert not matcher("*a" * 30 + "b")("a" * 65_000)
 
 
-def test_the_last_record_of_a_session_counts() -> None:
+def test_the_last_record_of_a_session_wins() -> None:
     view = SessionsView()
     for record in (SESSION, AWAY, SESSION):
         view.take(session_record.session_key("id"), session_record.encode(record))
@@ -85,7 +85,7 @@ def test_the_last_record_of_a_session_counts() -> None:
     assert view.find(ClientQuery(), 0, 10) == (0, [])
 
 
-def test_user_names_come_and_go_with_their_sessions() -> None:
+def test_user_name_search_follows_session_changes() -> None:
     view = SessionsView()
 
     def put(client_id: str, user: str | None) -> None:
@@ -105,7 +105,7 @@ def test_user_names_come_and_go_with_their_sessions() -> None:
     assert found("b?b") == ["a", "ann", "d"]
 
 
-def test_what_belongs_to_a_session() -> None:
+def test_will_and_progress_are_tracked_per_session() -> None:
     view = SessionsView()
     view.take(session_record.session_key("id"), session_record.encode(SESSION))
     kept = Subscription("a", 1)
@@ -167,7 +167,7 @@ def retain(view: RetainedMessages, offset: int, payload: bytes, expiry: int | No
     view.take((0, 100 - offset), 5, b"t", payload or None, headers, now_ms=2_000)
 
 
-def test_the_newest_publish_counts_wherever_its_record_stands() -> None:
+def test_the_newest_publish_wins_in_any_record_order() -> None:
     """I9: gateways may append records in another order than their publishes."""
     view = RetainedMessages()
     retain(view, 7, b"newer")

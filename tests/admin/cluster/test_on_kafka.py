@@ -94,7 +94,9 @@ def test_topics(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) 
     assert (missing.partitions, missing.differences[0].found) == (0, "missing")
 
 
-def test_readers(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster) -> None:
+def test_consumer_group_offsets_and_lag(
+    kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster
+) -> None:
     produce(kafka, names.session_requests, *((b"c", b"{}") for _ in range(5)))
     group = sessions_group(names.prefix)
     consumer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": group})
@@ -110,7 +112,7 @@ def test_readers(kafka: LiveKafka, names: KafkaTopics, cluster: ObservedCluster)
     assert {one.lag for one in by_name.values() if one.kind == "sink"} == {0}
 
 
-def test_a_kafka_that_is_not_there_is_not_waited_for_again_and_again() -> None:
+def test_unreachable_kafka_raises_on_every_call() -> None:
     observer = KafkaObserver("127.0.0.1:1")
     for _ in range(3):
         with pytest.raises(KafkaUnavailableError, match=r"No Kafka answers at 127\.0\.0\.1:1"):

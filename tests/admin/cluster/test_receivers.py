@@ -70,7 +70,7 @@ def test_share_groups() -> None:
     assert [one.is_connected for one in found.groups[2].members] == [True, False]
 
 
-def test_who_is_left_out() -> None:
+def test_excluded_subscribers_have_a_reason() -> None:
     found = ask(
         SubscriptionRecord("pub", "a/b", "gw1", no_local=True),
         SubscriptionRecord("away", "a/b", "gw1"),
@@ -84,13 +84,13 @@ def test_who_is_left_out() -> None:
     assert [one.client_id for one in found.receivers] == ["away"]
 
 
-def test_one_message_for_a_client_with_several_filters_and_long_lists_are_cut() -> None:
+def test_a_client_counts_once_and_long_lists_are_truncated() -> None:
     found = ask(*(SubscriptionRecord("c", filter, "gw1") for filter in ("a/b", "a/+", "#")), most=2)
     assert (found.total, len(found.receivers), found.is_cut) == (1, 2, True)
     assert not ask(SubscriptionRecord("c", "#", "gw1")).is_cut
 
 
-def test_what_the_table_has_for_certain() -> None:
+def test_table_membership_is_unknown_while_the_table_lags() -> None:
     filters = {subscription_partition(filter, 2): filter for filter in ("a/b", "a/+", "#", "+/b")}
     around = replace(AROUND, table=(TablePartition(0, 10, 10), TablePartition(1, 10, 11)))
     found = route_test(

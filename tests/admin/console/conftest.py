@@ -20,7 +20,7 @@ from tests.browser import Visitor, running_browser
 
 PASSWORD = "a-long-password"
 ROOT = Path(__file__).parents[3]
-# Installed packages may bring a `tests` of their own, which would stand before a folder without __init__.py.
+# An installed package named `tests` would shadow a folder without __init__.py.
 _SERVE = """
 import sys, types
 tests = sys.modules["tests"] = types.ModuleType("tests")
@@ -37,7 +37,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @dataclass(frozen=True)
 class Console:
-    """Where a console is, and its database."""
+    """A console's address and database."""
 
     url: str
     database: Database

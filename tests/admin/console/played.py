@@ -64,7 +64,7 @@ def played_parts(statistics: str) -> PlayedParts:
 
 
 def _counted(minutes: int) -> dict[str, int]:
-    """What a gateway may have counted since it started, so many minutes ago."""
+    """Plausible counters of a gateway after this many minutes."""
     waves = sum(6_000 + 400 * (minute % 9) for minute in range(minutes))
     return {
         "publishes": waves, "deliveries": 2 * waves, "dropped_slow": minutes // 7, "dropped_expired": minutes // 11,

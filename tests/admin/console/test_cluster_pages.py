@@ -15,8 +15,8 @@ pytestmark = pytest.mark.timeout(600)
 expect.set_options(timeout=PATIENCE_MS)
 
 
-def test_a_client(visit: Visit) -> None:
-    """It is found, explained, subscribed to something else, disconnected and cleared."""
+def test_inspect_and_manage_a_client(visit: Visit) -> None:
+    """Find a client, view it, add a subscription, disconnect it and clear its session."""
     visitor = visit(Role.OPERATOR, "/clients")
     page = visitor.page
     expect(page.get_by_text("1–50 of 62")).to_be_visible()
@@ -58,7 +58,7 @@ def test_a_client(visit: Visit) -> None:
     expect(page.get_by_text("No results for “lamp-07”.")).to_be_visible()
 
 
-def test_sorting_and_choosing(visit: Visit) -> None:
+def test_sorting_and_filtering(visit: Visit) -> None:
     visitor = visit(Role.VIEWER, "/clients")
     page = visitor.page
     first = page.get_by_role("row").nth(1)
@@ -107,7 +107,7 @@ def test_route_test(visit: Visit) -> None:
     expect(visitor.page.locator(".q-notification")).to_be_visible()
 
 
-def test_the_chart_moves(visit: Visit) -> None:
+def test_the_chart_updates(visit: Visit) -> None:
     visitor = visit(Role.VIEWER)
     chart = visitor.page.get_by_role("img", name="Chart: Messages per second, over")
     expect(chart.locator("svg path").first).to_be_attached()
@@ -115,10 +115,10 @@ def test_the_chart_moves(visit: Visit) -> None:
     while chart.inner_html() == before:  # the test's timeout ends this
         visitor.page.wait_for_timeout(200)
     figure = visitor.page.locator(".figure").filter(has_text="Messages in")
-    expect(figure.locator("dd")).to_contain_text("16")  # from 160 to 169 a second are played
+    expect(figure.locator("dd")).to_contain_text("16")  # the fake cluster reports 160 to 169 a second
 
 
-def test_the_history_and_the_cluster(visit: Visit) -> None:
+def test_history_and_cluster_pages(visit: Visit) -> None:
     visitor = visit(Role.VIEWER, "/history")
     page = visitor.page
     chart = page.get_by_role("img", name="Chart: Messages, per second")

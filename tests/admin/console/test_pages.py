@@ -161,8 +161,8 @@ def test_a_viewer_changes_nothing(visit: Visit) -> None:
     expect(page.get_by_text("This requires the administrator role")).to_be_visible()
 
 
-def test_with_the_keyboard(visit: Visit) -> None:
-    """The first stop leads to the content; a dialog takes the focus, Enter sends it, and Escape closes it."""
+def test_keyboard_navigation(visit: Visit) -> None:
+    """The first tab stop skips to the content; a dialog takes focus, Enter submits it, Escape closes it."""
     visitor = visit(Role.ADMINISTRATOR, "/blocked")
     page = visitor.page
     page.keyboard.press("Tab")
@@ -180,7 +180,7 @@ def test_with_the_keyboard(visit: Visit) -> None:
     expect(visitor.row("by-keyboard")).to_be_visible()
 
 
-def test_the_theme_stays(visit: Visit) -> None:
+def test_the_theme_persists(visit: Visit) -> None:
     visitor = visit(Role.VIEWER)
     page = visitor.page
     expect(page.locator("body")).to_have_class(re.compile("body--light"))

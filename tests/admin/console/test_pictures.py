@@ -1,4 +1,4 @@
-"""Every page of the console is complete, named and fits its width; `make screenshots` keeps pictures of them."""
+"""Every console page is complete, labelled and fits its width; `make screenshots` saves screenshots."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ _LARGEST = 150_000
 """The maximum size of a screenshot in bytes."""
 _BEGINNING: FloatRect = {"x": 0, "y": 0, "width": 1280, "height": 600}
 _LINE_MS = 26_000
-"""Until charts have a line worth a picture."""
+"""Time for the charts to collect enough points for a screenshot."""
 
 UNNAMED = """() => [...document.querySelectorAll("input, textarea, select, button, a")]
     .filter((one) => one.checkVisibility() && !one.labels?.length && !one.textContent.trim()
         && !one.getAttribute("aria-label") && !one.getAttribute("title"))
     .map((one) => one.outerHTML)"""
-"""What a screen reader could not name."""
+"""Finds controls without an accessible name."""
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def furnished(console: Console) -> None:
 
 
 @pytest.mark.parametrize("kind", ["", "narrow", "dark"])
-def test_every_page(visit: Visit, pictures: Path | None, kind: str) -> None:
+def test_every_page_is_accessible_and_fits_its_width(visit: Visit, pictures: Path | None, kind: str) -> None:
     """Each page has one heading, labelled controls, no errors and no horizontal overflow."""
     visitor = visit(Role.ADMINISTRATOR, narrow=kind == "narrow", dark=kind == "dark")
     page = visitor.page

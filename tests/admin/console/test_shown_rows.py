@@ -5,7 +5,7 @@ from __future__ import annotations
 from admin.console.listing import ShownRows
 
 
-def test_the_row_that_was_seen() -> None:
+def test_a_click_resolves_to_the_displayed_row() -> None:
     rows = ShownRows()
     before = rows.show([{"name": "a"}, {"name": "b"}])
     now = rows.show([{"name": "b"}])

@@ -38,7 +38,7 @@ async def serving(*turns: Serve) -> AsyncIterator[int]:
         yield server.sockets[0].getsockname()[1]
 
 
-async def test_what_was_not_acknowledged_goes_out_again_and_its_future_waits() -> None:
+async def test_an_unacknowledged_publish_is_resent_after_reconnect() -> None:
     frames: list[bytes] = []
 
     async def first(raw: Raw) -> None:
@@ -65,7 +65,7 @@ async def test_what_was_not_acknowledged_goes_out_again_and_its_future_waits() -
     ]
 
 
-async def test_a_connection_that_is_ignored_brings_nothing_but_its_end() -> None:
+async def test_an_ignored_connection_delivers_no_messages() -> None:
     came: list[Publish] = []
     ignoring = asyncio.Event()
 

@@ -12,7 +12,7 @@ from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Publish
 
 
-def test_deliveries() -> None:
+def test_expected_delivery_count() -> None:
     readings = [Reading(topic, "", b"") for topic in TOPICS]
     assert deliveries_of(readings) == 3 * (1 + 2 + 2)
     assert deliveries_of(readings, travellers=1) == 3 * (1 + 2 + 2) + 2
@@ -28,7 +28,7 @@ def test_a_subscriber_is_complete_with_the_end_of_its_last_topic() -> None:
     assert [arrival.payload for arrival in subscriber.arrivals] == [b"reading"]
 
 
-def test_an_outcome_holds_only_as_a_whole() -> None:
+def test_an_outcome_passes_only_if_every_check_does() -> None:
     good, bad = Verdict("a", 0, 2, 2, 0, 0, 0), Verdict("a", 0, 2, 1, 0, 0, 0)
     assert Outcome([good, good], 2, 2, 1.0).holds
     assert not Outcome([good, bad], 2, 2, 1.0).holds

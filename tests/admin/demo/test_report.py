@@ -41,7 +41,7 @@ def test_report_of_a_failed_run() -> None:
     assert "2 deliveries are missing, and 1 of 2 subscribers failed" in " ".join(text.split())
 
 
-def test_an_acknowledgement_that_did_not_come_is_a_fault() -> None:
+def test_a_missing_acknowledgement_is_a_failure() -> None:
     assert "Checks FAILED: 999 of 1,000" in rendered(GOOD, acknowledged=999)
 
 

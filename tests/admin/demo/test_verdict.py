@@ -26,7 +26,7 @@ def verdict(came: list[Arrival], filter: str = "a/b") -> Verdict:
 
 
 @pytest.mark.parametrize(("filter", "count"), [("a/b", 10), ("a/+", 20), ("a/#", 20), ("#", 20)])
-def test_all_is_well(filter: str, count: int) -> None:
+def test_correct_deliveries_pass(filter: str, count: int) -> None:
     found = verdict(arrivals(filter), filter)
     assert (found.expected, found.delivered, found.missing) == (count, count, 0)
     assert found.holds
@@ -41,7 +41,7 @@ def test_missing() -> None:
     assert (found.delivered, found.missing, found.holds) == (9, 1, False)
 
 
-def test_nothing_at_all() -> None:
+def test_no_deliveries_fail_the_check() -> None:
     found = verdict([])
     assert found.missing == 10
     assert not found.holds

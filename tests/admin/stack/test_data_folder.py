@@ -21,7 +21,7 @@ with locked_data_folder(Path(sys.argv[1])):
 """
 
 
-def test_second_stack_on_a_folder(tmp_path: Path) -> None:
+def test_a_second_stack_on_a_folder_is_rejected(tmp_path: Path) -> None:
     folder = tmp_path / "new" / "data"
     command = [sys.executable, "-c", HOLD, str(folder)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:

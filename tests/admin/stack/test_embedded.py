@@ -59,7 +59,7 @@ def test_kafkas_port_is_in_use(tmp_path: Path) -> None:
     assert not (tmp_path / "logs").exists()
 
 
-def test_no_java(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_java_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(AdminError, match="install Java 17"), embedded_stack(StackOptions(tmp_path / "data")):
         pass

@@ -1,4 +1,4 @@
-"""A missing or too old Java is one clear sentence."""
+"""A missing or outdated Java gives a clear error."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _fake(folder: Path, text: str) -> Path:
     return program
 
 
-def test_too_old(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_java_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _fake(tmp_path, "echo 'openjdk version \"11.0.2\"' >&2")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(
@@ -45,21 +45,23 @@ def test_too_old(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         java.find_java()
 
 
-def test_new_enough(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_java_17_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = _fake(tmp_path, "echo 'openjdk version \"17.0.2\"' >&2")
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", str(program.parent))
     assert java.find_java() == str(program)
 
 
-def test_broken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broken_java_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _fake(tmp_path, "exit 3")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(AdminError, match="does not run"):
         java.find_java()
 
 
-def test_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_java_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", str(tmp_path))
     assert java.main() == 1

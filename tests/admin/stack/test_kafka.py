@@ -1,4 +1,4 @@
-"""The embedded broker: its data stays over restarts, however it ended."""
+"""The embedded broker's data survives stops and kills."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_data_survives_kill_and_stop_and_being_copied(tmp_path: Path) -> None:
         _produce(again.bootstrap, "kept", "three")
         assert _values(again.bootstrap, "kept", 3) == ["one", "two", "three"]
         assert supervisor.restarts("kafka") == 0
-    # A copy of the folder of a broker that is stopped is a backup (docs/operations.md); it may lie elsewhere.
+    # A copy of a stopped broker's folder is a backup (docs/operations.md), and works at another path.
     shutil.copytree(tmp_path / "data", tmp_path / "copy")
     with running_kafka(tmp_path / "copy") as (restored, supervisor):
         assert _values(restored.bootstrap, "kept", 3) == ["one", "two", "three"]

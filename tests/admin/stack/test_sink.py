@@ -1,4 +1,4 @@
-"""The store and the sinks as parts of the stack: they come back, and nothing that was stored is lost."""
+"""The stack restarts the store and the sinks without losing data."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def publish_all(stack: Stack, payloads: list[bytes]) -> None:
 @pytest.mark.live
 @pytest.mark.timeout(600)
 @pytest.mark.system
-def test_store_and_sinks_come_back(tmp_path: Path) -> None:
+def test_store_and_sinks_restart_after_a_kill(tmp_path: Path) -> None:
     archive, messages = tmp_path / "archive", f"sqlite:///{tmp_path / 'messages.db'}"
     options = StackOptions(
         tmp_path,
@@ -90,7 +90,7 @@ def test_store_and_sinks_come_back(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("url", ["mongodb://there", "redis://127.0.0.1:1"])
 @pytest.mark.parametrize("option", ["store", "message_store", "statistics_store"])
-def test_a_store_that_cannot_be_used(tmp_path: Path, option: str, url: str) -> None:
+def test_an_unusable_store_is_rejected_before_startup(tmp_path: Path, option: str, url: str) -> None:
     with (
         pytest.raises(UsageError, match="The sink could not use that store"),
         embedded_stack(StackOptions(tmp_path, **{option: url})),  # type: ignore[arg-type]
@@ -99,7 +99,7 @@ def test_a_store_that_cannot_be_used(tmp_path: Path, option: str, url: str) -> N
     assert not (tmp_path / "logs").exists()  # Nothing was started.
 
 
-def test_each_slot_is_a_process_more() -> None:
+def test_task_slots_depend_on_the_enabled_sinks() -> None:
     assert not Sinks()
     assert Sinks(store="redis://there", statistics="sqlite:///there").slots == 1
     assert Sinks(archive="there").slots == 2

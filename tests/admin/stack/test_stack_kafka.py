@@ -17,7 +17,7 @@ from kafkaio.security import PasswordLogin
 from tests.admin.topic_states import as_first_released, wait_for_setting, wait_until
 
 
-def test_parts_get_the_path_and_no_secret(tmp_path):
+def test_components_get_the_path_and_no_secret(tmp_path):
     connection = KafkaConnection("fake:1", tmp_path, login=PasswordLogin("PLAIN", "user", "hunter2"))
     overrides = TopicOverrides.parse("segment.bytes=")
     part = StackKafka(connection, KafkaTopics("mine"), overrides, is_embedded=False).attach(
@@ -30,7 +30,7 @@ def test_parts_get_the_path_and_no_secret(tmp_path):
     }
 
 
-def test_parts_of_an_embedded_broker_ignore_an_inherited_file(monkeypatch):
+def test_components_of_an_embedded_broker_ignore_an_inherited_file(monkeypatch):
     monkeypatch.setenv("SLUICEMQ_KAFKA_CONFIG", "production.properties")
     embedded = StackKafka(KafkaConnection("fake:1"), KafkaTopics(), TopicOverrides(), is_embedded=True)
     for name, value in embedded.attach(Part("p", [])).environment.items():

@@ -1,4 +1,4 @@
-"""Parts are restarted, stopped in order, and never outlive their supervisor. Tiny programs stand in for the parts."""
+"""Components are restarted, stopped in order, and never outlive their supervisor. Tiny programs stand in."""
 
 from __future__ import annotations
 
@@ -41,20 +41,20 @@ def is_gone(pid: int) -> bool:
     return False
 
 
-def test_mark_and_log(supervisor: Supervisor) -> None:
+def test_ready_mark_is_detected_and_output_is_logged(supervisor: Supervisor) -> None:
     supervisor.start(Part("a", program("print('before')", READY, WAIT), marks=("READY",)))
     assert supervisor.wait_for("a", "READY", 20) == "now"
     assert (supervisor.logs / "a.log").read_text() == "before\nREADY now\n"
     assert supervisor.names == ["a"]
 
 
-def test_a_mark_behind_the_stamp_of_a_log(supervisor: Supervisor) -> None:
+def test_a_mark_is_detected_after_a_log_prefix(supervisor: Supervisor) -> None:
     shown = program("print('12 INFO not READY', flush=True)", "print('12 INFO READY', flush=True)", WAIT)
     supervisor.start(Part("a", shown, marks=("READY",), stamp=r"\d+ INFO "))
     assert supervisor.wait_for("a", "READY", 20) == ""
 
 
-def test_a_part_that_is_killed_comes_back(supervisor: Supervisor) -> None:
+def test_a_killed_component_is_restarted(supervisor: Supervisor) -> None:
     supervisor.start(Part("a", program(READY, WAIT), marks=("READY",)))
     supervisor.wait_for("a", "READY", 20)
     first = supervisor.pid("a")
@@ -64,13 +64,13 @@ def test_a_part_that_is_killed_comes_back(supervisor: Supervisor) -> None:
     assert supervisor.restarts("a") == 1
 
 
-def test_a_part_that_cannot_start_is_reported(supervisor: Supervisor) -> None:
+def test_a_component_that_cannot_start_is_reported(supervisor: Supervisor) -> None:
     supervisor.start(Part("a", program("raise SystemExit('no such thing')"), marks=("READY",)))
     with pytest.raises(PartError, match=rf"a died {MAX_FALSE_STARTS} times .*no such thing.*a\.log"):
         supervisor.wait_for("a", "READY", 60)
 
 
-def test_a_part_that_is_not_ready_in_time_is_reported(supervisor: Supervisor) -> None:
+def test_a_startup_timeout_is_reported(supervisor: Supervisor) -> None:
     supervisor.start(Part("a", program(WAIT), marks=("READY",)))
     with pytest.raises(PartError, match="not ready within 0 s"):
         supervisor.wait_for("a", "READY", 0.01)
@@ -110,7 +110,7 @@ def test_stop_is_in_reverse_order_and_final(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("paused", [False, True])
-def test_a_part_that_does_not_listen_is_killed(tmp_path: Path, paused: bool) -> None:
+def test_a_component_that_ignores_sigterm_is_killed(tmp_path: Path, paused: bool) -> None:
     with Supervisor(tmp_path) as supervisor:
         supervisor.start(Part("a", program(DEAF, READY, WAIT), marks=("READY",), stop_timeout=0.1))
         supervisor.wait_for("a", "READY", 20)
@@ -120,7 +120,7 @@ def test_a_part_that_does_not_listen_is_killed(tmp_path: Path, paused: bool) -> 
     assert is_gone(pid)
 
 
-def test_what_a_part_has_started_ends_with_it(tmp_path: Path) -> None:
+def test_child_processes_end_with_their_component(tmp_path: Path) -> None:
     grandchild = (
         f"import subprocess, sys; print('READY', subprocess.Popen({program(DEAF, WAIT)!r}).pid, flush=True)"
     )
@@ -166,7 +166,7 @@ def _wait_for_end(pidfd: int) -> None:
         os.close(pidfd)
 
 
-def test_the_watcher_forgets_what_is_released() -> None:
+def test_the_reaper_spares_released_processes() -> None:
     reaper = Reaper()
     kept = subprocess.Popen(program(WAIT), process_group=0)
     reaper.watch(kept.pid)
@@ -177,7 +177,7 @@ def test_the_watcher_forgets_what_is_released() -> None:
     kept.wait()
 
 
-def test_a_log_that_has_grown_is_put_aside(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_log_is_rotated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("admin.stack.process.MAX_LOG_BYTES", 10)
     reaper = Reaper()
     run = ChildProcess(

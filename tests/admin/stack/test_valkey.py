@@ -1,4 +1,4 @@
-"""The embedded store: up when its log says so, and everything it has answered survives kill -9 and a stop."""
+"""The embedded store: readiness from its log, and acknowledged writes that survive kill -9 and a stop."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ def test_wheel_contents(wheel: Path) -> None:
     assert packed == there
 
 
-def test_a_new_one_takes_the_place_of_the_old(wheel: Path, tmp_path: Path) -> None:
+def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:
     (tmp_path / "sluicemq-0.0.1-py3-none-any.whl").touch()
     assert build_wheel(tmp_path).name == wheel.name
     assert [path.name for path in tmp_path.iterdir()] == [wheel.name]
@@ -40,12 +40,12 @@ def test_a_new_one_takes_the_place_of_the_old(wheel: Path, tmp_path: Path) -> No
     [
         "import routing.routes.daemon as used",
         "import sinks.daemon as used",
-        # Its tables are made by scripts, which Alembic wants as files.
+        # Alembic needs its migration scripts as files.
         "import stores as used; used.open_store('sqlite:///store.db').close()",
         "import stores.redis as used",
     ],
 )
-def test_it_is_imported_from(wheel: Path, tmp_path: Path, program: str) -> None:
+def test_packages_import_from_the_wheel(wheel: Path, tmp_path: Path, program: str) -> None:
     shown = subprocess.run(
         [sys.executable, "-c", f"{program}; print(used.__file__)"],
         env={**os.environ, "PYTHONPATH": str(wheel)},

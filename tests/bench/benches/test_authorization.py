@@ -1,4 +1,4 @@
-"""The authorization bench: its rules allow what it publishes, last of all, and costs are shares of the other run."""
+"""The authorization benchmark's rules and cost calculation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bench.load.ingest import IngestLoad, topics_of
 from identity.rules import Permissions, check_rules
 
 
-def test_the_rules_allow_what_is_published_by_the_last_pattern() -> None:
+def test_only_the_last_pattern_allows_the_published_topics() -> None:
     check_rules(RULES)
     permissions = Permissions(RULES, "ingest-1-0", "user-0")
     for topics in (1, 200):
@@ -18,7 +18,7 @@ def test_the_rules_allow_what_is_published_by_the_last_pattern() -> None:
     assert permissions.publish("bench/other") is None
 
 
-def test_cost_is_what_is_missing_and_cpu_what_is_added() -> None:
+def test_throughput_cost_and_added_cpu() -> None:
     free = {"messages": 1_000, "seconds": 1.0, "cpu": {"gw": 0.010}}
     ruled = {"messages": 950, "seconds": 1.0, "cpu": {"gw": 0.010}}
     assert _cost(ruled, free) == pytest.approx(5.0)

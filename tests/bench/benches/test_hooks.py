@@ -1,4 +1,4 @@
-"""The configurations of hooks that are measured are such as the router takes."""
+"""The router accepts the benchmark's hook configurations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from routing.hooks.configuration import read_configuration
 from routing.hooks.transformations import load_function
 
 
-def test_they_can_be_read(tmp_path: Path) -> None:
+def test_benchmark_hook_configurations_are_valid(tmp_path: Path) -> None:
     found = [read_configuration(file) for file in write_hooks(tmp_path, Table(100))]
     assert [(len(one.transformations), len(one.lookups), len(one.rules)) for one in found] == [
         (1, 0, 0),

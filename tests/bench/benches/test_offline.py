@@ -1,4 +1,4 @@
-"""What the bench writes in the router's stead is what a sink reads as messages, none of them a repeat."""
+"""The sink reads the benchmark's records as distinct messages."""
 
 from __future__ import annotations
 

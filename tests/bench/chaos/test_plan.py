@@ -7,7 +7,7 @@ import re
 from bench.chaos.plan import GATEWAY_SETTINGS, V4, V5, publisher_plans, subscriber_plans, topics_of
 
 
-def test_everything_is_wanted_by_persistent_and_by_clean_sessions_at_both_qos() -> None:
+def test_persistent_and_clean_sessions_subscribe_to_everything_at_both_qos() -> None:
     topics = topics_of(publisher_plans(20))
     for is_persistent in (True, False):
         wanted = {

@@ -1,4 +1,4 @@
-"""The subscriber's side of a load, fed with bytes in every cut."""
+"""A load generator's subscriber, fed with chunks of every size."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CONNACK = bytes((0x20, 2, 1, 0))
 
 
 class Written:
-    """Stands for the client: keeps what it was given to write."""
+    """A fake client that records writes."""
 
     def __init__(self) -> None:
         self.data = b""
@@ -40,7 +40,7 @@ async def test_each_message_is_counted_and_acknowledged(cut: int) -> None:
     assert written.data == bytes.fromhex("40020001 40020002 400202bc")
 
 
-async def test_a_refusal() -> None:
+async def test_a_rejected_connect_raises() -> None:
     taking, _ = inbox(1)
     taking.take(memoryview(bytes((0x20, 2, 0, 5))))
     with pytest.raises(ConnectionRefusedError):

@@ -1,4 +1,4 @@
-"""Ingest: publishers have the topics, and show the names, that they are told to."""
+"""Ingest publishers use the configured topics and credentials."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from edge.mqtt.states import State
 LOAD = IngestLoad("127.0.0.1", 0, 1.0, window=20, payload=8)
 
 
-def test_one_topic_is_a_devices_own_and_more_stand_below_it() -> None:
+def test_topic_names_per_publisher() -> None:
     assert topics_of(LOAD, 3) == ["bench/ingest/3"]
     assert topics_of(replace(LOAD, topics=2), 3) == ["bench/ingest/3/0", "bench/ingest/3/1"]
 
 
-async def test_a_publisher_fills_its_window_with_its_topics_and_goes_on_when_half_is_acknowledged() -> None:
+async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> None:
     connects: list[Connect] = []
     publishes: list[Publish] = []
     is_all_there = asyncio.Event()

@@ -1,4 +1,4 @@
-"""The junk: all kinds of it, the same for the same seed; and the generator tells who ended its connections."""
+"""Junk is varied and reproducible, and the generator counts which side closed its connections."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from edge.mqtt.server import ServerConnection, ServerLimits
 from edge.mqtt.states import State
 
 
-def test_it_can_be_repeated() -> None:
+def test_a_seed_fixes_the_junk() -> None:
     assert [junk_of(random.Random(7), "c") for _ in range(3)] == [junk_of(random.Random(7), "c")] * 3
 
 
-def test_half_of_it_comes_behind_a_good_connect_and_some_waits_for_its_rest() -> None:
+def test_junk_mixes_valid_connects_and_incomplete_packets() -> None:
     noise, let_in, ended = random.Random(1), 0, 0
     for _ in range(600):
         chunks = junk_of(noise, "c")
@@ -33,7 +33,7 @@ def test_half_of_it_comes_behind_a_good_connect_and_some_waits_for_its_rest() ->
 
 
 @pytest.mark.parametrize("is_patient", [False, True])
-async def test_who_ended_a_connection(is_patient: bool) -> None:
+async def test_connections_closed_by_the_broker_are_counted(is_patient: bool) -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while await reader.read(100) and is_patient:
             writer.write(b"\x20\x02\0\0")

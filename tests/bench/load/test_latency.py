@@ -1,4 +1,4 @@
-"""The receiver takes frames apart however they are cut, acknowledges each, and tells repeats and disorder."""
+"""The receiver parses and acknowledges frames, and counts duplicates and reordering."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def frame(number: int) -> bytes:
 
 
 class Recorder(RawClient):
-    """Keeps what is written."""
+    """A fake client that records writes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -27,7 +27,7 @@ class Recorder(RawClient):
 
 
 @pytest.mark.parametrize("size", [1, 7, 1_000])
-def test_frames_are_found_however_they_are_cut(size: int) -> None:
+def test_frames_are_parsed_at_any_chunk_size(size: int) -> None:
     receiver, client = Receiver(LOAD), Recorder()
     receiver.client = client
     data = b"".join(map(frame, range(10)))
@@ -38,7 +38,7 @@ def test_frames_are_found_however_they_are_cut(size: int) -> None:
     assert (receiver.repeated, receiver.disordered) == (0, 0)
 
 
-def test_repeats_and_disorder_are_counted_by_topic() -> None:
+def test_duplicates_and_reordering_are_counted_by_topic() -> None:
     receiver = Receiver(LOAD)
     for number in (0, 5, 4, 1, 5):  # 4 follows 0 on its topic; 1 comes after 5, and 5 comes twice
         receiver.take(memoryview(frame(number)))

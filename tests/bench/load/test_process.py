@@ -1,4 +1,4 @@
-"""A load generator's result comes out whole, however long it is and whatever comes in between."""
+"""A load generator's result is complete, even if it is long or interrupted by a signal."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def measure(load):
 main(Load, measure)
 """
 CAPACITY = 65_536
-"""Bytes that a pipe of Linux holds."""
+"""The capacity of a Linux pipe in bytes."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,7 @@ def wait_until_full(pipe: int) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it counts on what a pipe of Linux holds")
-def test_a_signal_while_the_result_is_written() -> None:
+def test_a_signal_does_not_truncate_the_result() -> None:
     command = [sys.executable, "-c", GENERATOR, json.dumps({"samples": 60_000})]
     environment = os.environ | {"PYTHONUNBUFFERED": "1"}
     with subprocess.Popen(
@@ -63,7 +63,7 @@ def test_a_signal_while_the_result_is_written() -> None:
             pipe = generator.stdout.fileno()
             wait_until_full(pipe)
             said = os.read(pipe, CAPACITY // 2)
-            wait_until_full(pipe)  # it is in the middle of what it writes, and waits
+            wait_until_full(pipe)  # it is blocked in mid-write
             generator.send_signal(signal.SIGUSR1)
             assert generator.stderr.readline() == b"interrupted\n"
             said += generator.stdout.read()
@@ -72,7 +72,7 @@ def test_a_signal_while_the_result_is_written() -> None:
     assert json.loads(said) == {"samples": [0.5] * 60_000}
 
 
-def test_what_is_not_understood_is_an_error_of_the_load(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_output_raises_load_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "executable", "/bin/echo")
     with pytest.raises(LoadError, match="Load printed invalid JSON"):
         run(Load(), 60.0)

@@ -1,4 +1,4 @@
-"""A recording tells what was done between any two times within it."""
+"""A recording gives the work done in any interval that it covers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ MOMENTS: list[Moment] = [
 ]
 
 
-def test_between_two_moments_and_between_those_that_were_not_noted() -> None:
+def test_intervals_are_interpolated_between_samples() -> None:
     assert between(MOMENTS, 10.0, 13.0) == {
         "messages": 300, "seconds": 3.0, "cpu": {"gw": 0.7, "generator": 0.5},
     }  # fmt: skip
@@ -23,12 +23,12 @@ def test_between_two_moments_and_between_those_that_were_not_noted() -> None:
 
 
 @pytest.mark.parametrize(("since", "until"), [(9.0, 12.0), (12.0, 13.1), (12.0, 11.0), (11.0, 11.0)])
-def test_what_is_not_within_it_is_not_known(since: float, until: float) -> None:
+def test_an_interval_outside_the_recording_is_rejected(since: float, until: float) -> None:
     with pytest.raises(ValueError, match="not recorded"):
         between(MOMENTS, since, until)
 
 
-async def test_it_counts_from_the_moment_it_is_made() -> None:
+async def test_recording_starts_at_construction() -> None:
     done = iter(range(7, 10_000))
     recording = Recording({}, lambda: next(done))
     await recording.go_on(0.25)

@@ -8,7 +8,7 @@ from bench.load.steady import SteadyTraffic
 from tests.bench.load.test_latency import LOAD, frame
 
 
-async def test_it_waits_for_every_topic_and_counts_what_went_wrong():
+async def test_traffic_waits_for_every_topic_and_counts_errors():
     traffic = SteadyTraffic(LOAD)
     traffic.due_at = [0.0] * 12
     traffic.receiver.take(memoryview(b"".join(map(frame, (4, 0, 1, 1, 3, 5, 6, 7, 8, 9, 10)))))

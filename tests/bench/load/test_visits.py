@@ -1,4 +1,4 @@
-"""Visits: every client comes as often as it should, leaves with DISCONNECT, and is counted when it was let in."""
+"""The connect load: each client connects the configured number of times, and ends with DISCONNECT."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ACCEPTED = b"\x20\x02\0\0"
 
 
 class Door:
-    """A broker that only answers CONNECT; who comes, and who says goodbye."""
+    """A broker that only answers CONNECT, and counts connects and disconnects."""
 
     def __init__(self, answer: bytes) -> None:
         self.answer = answer
@@ -54,7 +54,7 @@ async def opened(door: Door, context: ssl.SSLContext | None = None) -> AsyncIter
         yield server.sockets[0].getsockname()[1]
 
 
-def test_all_clients_come_in_each_pass_and_none_in_two_places() -> None:
+def test_each_client_connects_once_per_pass_from_one_worker() -> None:
     places = [list(clients_of(LOAD, place)) for place in range(LOAD.at_once)]
     assert Counter(client for place in places for client in place) == dict.fromkeys(range(10), 3)
     assert sum(len(set(place)) for place in places) == 10
@@ -78,13 +78,13 @@ async def test_each_visit_ends_with_a_disconnect() -> None:
     assert found["p50"] <= found["p99"]
 
 
-async def test_a_refusal_is_no_visit() -> None:
+async def test_a_rejected_connect_raises() -> None:
     async with opened(Door(b"\x20\x02\0\x05")) as port:
         with pytest.raises(ConnectionRefusedError, match="20020005"):
             await measure(replace(LOAD, port=port, clients=1, at_once=1))
 
 
-async def test_over_tls_the_clients_show_their_certificate(tmp_path: Path) -> None:
+async def test_clients_present_their_certificate_over_tls(tmp_path: Path) -> None:
     files = write_certificates(tmp_path)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(files.broker)

@@ -12,7 +12,7 @@ from bench.statistics import Sample
 SAMPLES = [Sample(100 + tick / 100, 0.002 + (tick % 100) / 1e5) for tick in range(1_000)]
 
 
-def test_all_is_written(tmp_path: Path) -> None:
+def test_json_markdown_and_plots_are_written(tmp_path: Path) -> None:
     latencies = [sample.latency for sample in SAMPLES]
     result = Result(
         "latency",

@@ -1,4 +1,4 @@
-"""Tables tell target, verdict, peers and ratios; a peer that is missing is told as such."""
+"""Tables show target, verdict, peers and ratios, and mark missing peers."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def test_values_and_ratios() -> None:
     assert peers_of([FAST, SLOW, PLAIN]) == ["mosquitto", "amqtt", "other"]
 
 
-def test_markdown_has_a_row_a_figure() -> None:
+def test_markdown_has_one_row_per_figure() -> None:
     page = markdown([Result("ingest", "Ingest", [FAST, PLAIN])], "2 cores")
     assert "| rate | 50,000 msg/s | ≥ 40,000 | met | 200,000 (0.25×) | not installed |  |" in page
     assert "| cpu (of the gateway) | 12.5 µs |  |  |  |  | 25.0 (0.50×) |" in page
     assert page.startswith("# Bench\n\n2 cores.")
 
 
-def test_terminal_table_shows_all_of_it() -> None:
+def test_terminal_table_is_complete() -> None:
     shown = io.StringIO()
     Console(file=shown, width=160).print(terminal_table(Result("ingest", "Ingest", [FAST, SLOW, PLAIN])))
     for text in ("Ingest", "NOT MET", "200,000 (0.25×)", "not installed", "of the gateway"):

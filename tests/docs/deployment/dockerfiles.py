@@ -1,4 +1,4 @@
-"""What the image descriptions say, for tests; that Docker can read them, hadolint says."""
+"""Parses the Dockerfiles for tests; hadolint checks their syntax."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from pathlib import Path
 from tests.docs.deployment.product import DEPLOY
 
 IMAGES = {path.stem: path for path in sorted((DEPLOY / "images").glob("*.Dockerfile"))}
-"""The descriptions by the images' names, without `sluicemq-`."""
+"""Dockerfiles by image name, without `sluicemq-`."""
 
 
 @dataclass
 class Image:
-    """The last stage of a description, which is what the image is."""
+    """A Dockerfile's final stage."""
 
     user: str = "0"
     entrypoint: list[str] = field(default_factory=list)
@@ -26,7 +26,7 @@ class Image:
 
 
 def instructions(path: Path) -> list[tuple[str, str]]:
-    """Each instruction and what stands behind it, on one line."""
+    """Each instruction and its arguments, with continuation lines joined."""
     lines = [line for line in path.read_text().splitlines() if not line.lstrip().startswith("#")]
     joined = re.sub(r"\s*\\\n\s*", " ", "\n".join(lines))
     return [(line.split()[0], line.partition(" ")[2].strip()) for line in joined.splitlines() if line]

@@ -1,7 +1,7 @@
-"""What the product itself takes: commands, options, environment variables and ports, for what names them elsewhere.
+"""The commands, options, variables and ports that deployment files are checked against.
 
-Nothing here is a list of its own: commands come from typer, options of jobs from their parsers, variables of gateways
-from pydantic, and Spark's settings from Spark's jars.
+All are derived: commands from typer, job options from their parsers, gateway variables from pydantic,
+and Spark's settings from its jars.
 """
 
 from __future__ import annotations
@@ -39,25 +39,25 @@ JOBS: dict[str, Callable[[Sequence[str]], Any]] = {
     "messages": messages.parse_arguments,
     "statistics": statistics.parse_arguments,
 }
-"""Each job by the name that install.sh gives it, and what reads its command line."""
+"""Each job's argument parser, by the name that install.sh gives the job."""
 _JOB_VARIABLES = {
     "sink": {"SLUICEMQ_STORE"},
     "messages": {messages.URL_VARIABLE},
     "statistics": {statistics.URL_VARIABLE},
 }
 METRICS_PORT = 9464
-"""Where a part alone on its machine or in its container tells of itself; there is no default."""
+"""The metrics port of a component with its own host or container; the product has no default."""
 _TELEMETRY = {LISTEN_VARIABLE, FORMAT_VARIABLE, LEVEL_VARIABLE}
 KAFKA_CONFIG = "SLUICEMQ_KAFKA_CONFIG"
 _PREFIX = "/opt/sluicemq/"
 _VARIABLE = re.compile(r"\$[({](\w+)[)}]")
-"""As Kubernetes and as systemd write one in a command."""
+"""A variable reference in a Kubernetes or systemd command."""
 
 
 def check_command(
     command: Sequence[str], environment: Mapping[str, str], patch: pytest.MonkeyPatch
 ) -> Mapping[str, Any]:
-    """Have the product read a command in its environment, and know each variable in it; returns the options."""
+    """Parse a command in its environment, check that every variable is known, and return the options."""
     with patch.context() as inside:
         for name, value in environment.items():
             inside.setenv(name, str(DEPLOY / "kafka.properties") if name == KAFKA_CONFIG else value)
@@ -107,7 +107,7 @@ def gateway_variables() -> set[str]:
 
 @functools.cache
 def spark_settings() -> frozenset[str]:
-    """The names of Spark's settings, as they stand in its classes."""
+    """The names of Spark's settings, extracted from its classes."""
     found: set[bytes] = set()
     for module in ("core", "kubernetes"):
         [jar] = Path(pyspark.__file__).parent.glob(f"jars/spark-{module}_*.jar")
@@ -119,7 +119,7 @@ def spark_settings() -> frozenset[str]:
 
 
 def gateway_ports() -> dict[str, int]:
-    """Where a gateway listens unless it is told otherwise, by listener."""
+    """A gateway's default ports, by listener."""
     fields = GatewayConfig.model_fields
     return {
         "mqtt": fields["port"].default,
@@ -130,5 +130,5 @@ def gateway_ports() -> dict[str, int]:
 
 
 def admin_port() -> int:
-    """Where the administration listens unless it is told otherwise."""
+    """The admin server's default port."""
     return int(DEFAULT_ADDRESS.rpartition(":")[2])

@@ -1,4 +1,4 @@
-"""docs/deploy/compose.yaml, as the program that runs such files reads it: what it starts is there and takes it."""
+"""docs/deploy/compose.yaml, parsed by Compose and checked against the product."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ def services() -> dict[str, Any]:
     return found
 
 
-def test_it_is_not_started_without_passwords() -> None:
+def test_passwords_are_required() -> None:
     done = compose("config", "--quiet")
     assert done.returncode != 0
     assert all(name in done.stderr for name in SECRETS)
 
 
-def test_the_example_names_what_is_to_be_set() -> None:
+def test_the_example_lists_every_variable() -> None:
     named = {line.partition("=")[0] for line in EXAMPLE.read_text().splitlines() if line and line[0] != "#"}
     asked = compose("--profile", "*", "config", "--variables", "--format", "json", **SECRETS)
     assert named == json.loads(asked.stdout).keys()
@@ -67,7 +67,7 @@ def test_the_example_names_what_is_to_be_set() -> None:
 
 
 @pytest.mark.parametrize("name", OURS)
-def test_our_programs_take_command_and_environment(
+def test_commands_and_environment_are_valid(
     name: str, services: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     service, image = services[name], read_image(OURS[name])
@@ -81,20 +81,20 @@ def test_our_programs_take_command_and_environment(
     check_command(command, own | service.get("environment", {}), monkeypatch)
 
 
-def test_what_it_builds_and_mounts_is_there(services: dict[str, Any]) -> None:
+def test_build_contexts_and_mounts_are_valid(services: dict[str, Any]) -> None:
     for name, image in OURS.items():
         service = services[name]
         assert Path(service["build"]["context"]) == ROOT
         assert ROOT / service["build"]["dockerfile"] == IMAGES[image]
         assert service["image"] == f"sluicemq-{image}:0.1.0"
-        # As another user than root, it can write where the image has made it the owner, and nowhere else.
+        # The non-root user can write only to folders that it owns in the image.
         made = {"spark": {"/checkpoint", "/archive"}}.get(image, set())
         assert {mount["target"] for mount in service.get("volumes", [])} <= made
         assert service["read_only"]
         assert service["cap_drop"] == ["ALL"]
 
 
-def test_ports_are_those_that_are_listened_on_and_on_this_machine_alone(services: dict[str, Any]) -> None:
+def test_published_ports_match_listeners_and_bind_to_loopback(services: dict[str, Any]) -> None:
     for name, service in services.items():
         listened = {"gw": set(gateway_ports().values()), "ad": {admin_port()}}.get(name[:2], set())
         assert {port["target"] for port in service.get("ports", [])} <= listened
@@ -103,7 +103,7 @@ def test_ports_are_those_that_are_listened_on_and_on_this_machine_alone(services
     assert len(set(published)) == len(published)
 
 
-def test_all_speak_to_the_same_servers(services: dict[str, Any]) -> None:
+def test_services_share_server_addresses_and_passwords(services: dict[str, Any]) -> None:
     text = json.dumps([services[name] for name in OURS])
     for server, port in (("kafka", 9092), ("valkey", 6379), ("postgres", 5432)):
         assert f"{server}:{port}" in text
@@ -113,7 +113,7 @@ def test_all_speak_to_the_same_servers(services: dict[str, Any]) -> None:
     assert services["postgres"]["environment"]["POSTGRES_PASSWORD"] == SECRETS["POSTGRES_PASSWORD"]
 
 
-def test_nobody_starts_before_the_kafka_topics_are_made(services: dict[str, Any]) -> None:
+def test_services_wait_for_topic_creation(services: dict[str, Any]) -> None:
     for name in OURS.keys() - {"topics"}:
         assert services[name]["depends_on"]["topics"]["condition"] == "service_completed_successfully"
     assert services["topics"]["depends_on"]["kafka"]["condition"] == "service_healthy"
@@ -129,7 +129,7 @@ def test_the_kafka_config_is_mounted(services, name):
     assert services[name]["environment"]["SLUICEMQ_KAFKA_CONFIG"] == f"/run/secrets/{secret['source']}"
 
 
-def test_the_edge_takes_its_command_and_environment(monkeypatch):
+def test_edge_command_and_environment_are_valid(monkeypatch):
     site = {
         "NODE": "site1",
         "SECRETS": "/etc/sluicemq",

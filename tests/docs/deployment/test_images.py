@@ -1,4 +1,4 @@
-"""The image descriptions under docs/deploy/images: what they copy is there, and what they start is ours."""
+"""The Dockerfiles in docs/deploy/images copy existing files and run valid commands."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ EXTRAS = {"gateway": {"postgresql"}, "admin": {"admin", "postgresql"}, "spark": 
 
 
 @pytest.mark.parametrize("path", IMAGES.values(), ids=IMAGES)
-def test_a_linter_that_reads_as_docker_does_finds_nothing(path: Path) -> None:
+def test_hadolint_passes(path: Path) -> None:
     hadolint = Path(sysconfig.get_path("scripts")) / "hadolint"
     done = subprocess.run([str(hadolint), "--no-color", str(path)], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("name", IMAGES)
-def test_it_copies_what_a_wheel_is_built_from(name: str) -> None:
+def test_image_copies_the_wheel_sources(name: str) -> None:
     copied = {
         source.rstrip("/")
         for instruction, rest in instructions(IMAGES[name])
@@ -45,24 +45,24 @@ def test_it_copies_what_a_wheel_is_built_from(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", IMAGES)
-def test_it_stands_on_versions_and_runs_as_nobody(name: str) -> None:
+def test_image_pins_versions_and_runs_as_non_root(name: str) -> None:
     arguments = [rest for instruction, rest in instructions(IMAGES[name]) if instruction == "ARG"]
     if name == "spark":
-        arguments.remove("DELTA")  # whether it has the jars of Delta Lake; that is no version
+        arguments.remove("DELTA")  # selects the Delta Lake jars; not a version
     assert arguments
     assert all(re.fullmatch(r"\w+=[\w./]+:\d+\.\d+\.\d+[\w.-]*", argument) for argument in arguments)
     assert int(read_image(name).user) > 0
 
 
 @pytest.mark.parametrize("name", IMAGES)
-def test_it_installs_extras_that_there_are(name: str) -> None:
+def test_image_installs_declared_extras(name: str) -> None:
     [run] = [rest for instruction, rest in instructions(IMAGES[name]) if "install.sh /opt" in rest]
     extras = set(run.removesuffix(' ${DELTA:+"${DELTA}"}').split()[-1].split(","))
     assert extras == EXTRAS[name]
     assert extras <= set(wheel.settings()["options.extras_require"])
 
 
-def test_a_gateway_starts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_gateway_command_and_ports_are_valid(monkeypatch: pytest.MonkeyPatch) -> None:
     image = read_image("gateway")
     own = {name: value for name, value in image.environment.items() if name in gateway_variables()}
     assert own.keys() - {LISTEN_VARIABLE} == {
@@ -74,7 +74,7 @@ def test_a_gateway_starts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("name", IMAGES)
-def test_its_health_is_asked_where_it_tells(name: str) -> None:
+def test_healthcheck_uses_the_metrics_port(name: str) -> None:
     image = read_image(name)
     [url] = re.findall(r"http://127\.0\.0\.1:(\d+)/health/ready", image.healthcheck[-1])
     assert image.environment[LISTEN_VARIABLE] == f"0.0.0.0:{url}"
@@ -88,7 +88,7 @@ def observed_at(image: Image) -> dict[str, str]:
     return {LISTEN_VARIABLE: image.environment[LISTEN_VARIABLE]}
 
 
-def test_the_administration_starts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_admin_command_and_ports_are_valid(monkeypatch: pytest.MonkeyPatch) -> None:
     image = read_image("admin")
     own = {
         name: value for name, value in image.environment.items() if name not in ("PATH", "PYTHONUNBUFFERED")

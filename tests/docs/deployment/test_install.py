@@ -1,4 +1,4 @@
-"""docs/deploy/install.sh, by which images are made: run in a fresh folder, offline, it gives what units start."""
+"""docs/deploy/install.sh, run offline in a new folder, installs what the images and units start."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SCRIPT = DEPLOY / "install.sh"
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """What the script has made of this clone, with all extras that images have."""
+    """An installation of this clone, with all extras that the images use."""
     place = tmp_path_factory.mktemp("install")
     fetched = place / "fetched"
     (fetched / "jars").mkdir(parents=True)
@@ -30,15 +30,15 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "PATH": os.environ["PATH"],
         "PYTHON": sys.executable,
         "SLUICEMQ_HOME": str(fetched),
-        # No registry: what the package depends on is lent by this Python, and Spark by a folder of links, since its
-        # jars are added to.
+        # Offline: dependencies come from this interpreter, and Spark from a folder of links, because the
+        # script adds jars to it.
         "PIP_NO_INDEX": "1",
         "PIP_NO_DEPS": "1",
         "PYTHONPATH": _lent_packages(place / "lent"),
     }
     wheel = build_wheel(place / "dist")
     command = ["/bin/sh", str(SCRIPT), str(place / "sluicemq"), str(wheel), "spark,admin,postgresql", "delta"]
-    # In the clone, as images do it: what is there must not be taken for what was installed.
+    # Run in the clone, as the images do: its sources must not be mistaken for the installed package.
     done = subprocess.run(command, env=environment, cwd=DEPLOY.parents[1], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     return place / "sluicemq"
@@ -59,7 +59,7 @@ def _lent_packages(place: Path) -> str:
 
 
 def run(installed: Path, *command: str) -> str:
-    """What a program of the installation prints, in an environment that knows nothing of this clone."""
+    """The output of an installed program, run in an environment without this clone."""
     environment = {
         "PATH": os.environ["PATH"],
         "SPARK_HOME": str(installed / "spark"),
@@ -73,11 +73,11 @@ def run(installed: Path, *command: str) -> str:
     return done.stdout
 
 
-def test_there_is_the_command(installed: Path) -> None:
+def test_the_command_is_installed(installed: Path) -> None:
     assert "SluiceMQ" in run(installed, "bin/sluicemq", "--version")
 
 
-def test_there_are_the_jobs_by_names_that_stay(installed: Path) -> None:
+def test_jobs_are_installed_under_stable_names(installed: Path) -> None:
     jobs = {path.stem: path.resolve() for path in (installed / "jobs").iterdir()}
     assert jobs.keys() == set(Job)
     for name, job in jobs.items():
@@ -85,17 +85,17 @@ def test_there_are_the_jobs_by_names_that_stay(installed: Path) -> None:
         assert job.read_text() == Job(name).file.read_text(), name
 
 
-def test_the_settings_are_where_units_and_images_look(installed: Path) -> None:
+def test_spark_defaults_are_installed(installed: Path) -> None:
     assert (installed / "share/sluicemq/spark-defaults.conf").is_file()
 
 
-def test_there_is_a_spark_home_with_the_connector(installed: Path) -> None:
+def test_spark_home_includes_the_kafka_connector(installed: Path) -> None:
     assert os.access(installed / "spark/bin/spark-submit", os.X_OK)
     assert list((installed / "spark/jars").glob("spark-sql-kafka-*.jar"))
     assert list((installed / "spark/jars").glob("spark-core_*.jar"))
 
 
-def test_it_has_delta_lake_where_that_is_asked_for(installed: Path) -> None:
+def test_delta_jars_are_installed_on_request(installed: Path) -> None:
     assert {path.name for path in delta_jars()} <= {
         path.name for path in (installed / "spark/jars").iterdir()
     }
@@ -107,12 +107,12 @@ def test_submit_uses_its_spark_home_and_needs_no_further_jars(installed):
     assert "extraClassPath" not in line
 
 
-def test_a_job_finds_all_that_it_imports(installed: Path) -> None:
+def test_an_installed_job_finds_its_imports(installed: Path) -> None:
     assert "--checkpoint" in run(installed, "bin/python", str(installed / "jobs/router.py"), "--help")
 
 
-def test_without_spark_nothing_is_asked_of_java_or_the_network(tmp_path: Path) -> None:
-    """As in the images of gateways. The interpreter stands in: it makes a folder with a pip, and no Python at all."""
+def test_an_install_without_spark_needs_no_java(tmp_path: Path) -> None:
+    """As in the gateway image. A fake interpreter creates an environment with only a pip."""
     python = tmp_path / "python"
     python.write_text(
         '#!/bin/sh\nmkdir -p "$3/bin" && printf "#!/bin/sh\\necho \\$*\\n" > "$3/bin/pip" && chmod +x "$3/bin/pip"\n'
@@ -126,7 +126,7 @@ def test_without_spark_nothing_is_asked_of_java_or_the_network(tmp_path: Path) -
     assert not (tmp_path / "sluicemq/jobs").exists()
 
 
-def test_it_says_how_it_is_called(tmp_path: Path) -> None:
+def test_missing_arguments_print_usage(tmp_path: Path) -> None:
     done = subprocess.run(["/bin/sh", str(SCRIPT), str(tmp_path)], capture_output=True, text=True)
     assert done.returncode == 2
     assert "install.sh FOLDER WHEEL" in done.stderr

@@ -1,4 +1,4 @@
-"""The manifests under docs/deploy/kubernetes: what a cluster is told is what Kubernetes and our programs take."""
+"""The manifests in docs/deploy/kubernetes are valid for Kubernetes and for the product."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ MANIFESTS = sorted(path for path in FOLDER.glob("*.yaml") if path.name != "kusto
 
 @dataclass(frozen=True)
 class Pod:
-    """What makes pods of one kind."""
+    """A pod template."""
 
     name: str
     spec: Any
@@ -50,7 +50,7 @@ class Pod:
 
 @functools.cache
 def resources() -> list[Any]:
-    """All of them, and the templates that stand in config maps."""
+    """All resources, including the templates in config maps."""
     found = [resource for path in MANIFESTS for resource in yaml.safe_load_all(path.read_text())]
     templates = [
         yaml.safe_load(text)
@@ -89,7 +89,7 @@ def secret_named(name):
 
 
 def environment_of(found: Pod) -> dict[str, str]:
-    """The variables that its container has, with what Kubernetes puts in."""
+    """The container's variables, including the values that Kubernetes injects."""
     values: dict[str, str] = {}
     for source in found.container.get("envFrom", []):
         [shared] = [
@@ -113,7 +113,7 @@ def started() -> list[Pod]:
 
 
 def running() -> list[Pod]:
-    """Those that stay."""
+    """The long-running pods."""
     return [found for found in started() if not found.name.startswith("Job-")]
 
 
@@ -122,17 +122,17 @@ def submit_settings() -> dict[str, str]:
 
 
 @pytest.mark.parametrize("resource", resources(), ids=nameof)
-def test_kubernetes_accepts_it(resource: Any) -> None:
+def test_manifests_match_the_kubernetes_schema(resource: Any) -> None:
     kubernetes_validate.validate(resource, kubernetes_validate.latest_version(), strict=True)
 
 
-def test_a_kustomization_has_all_of_them() -> None:
+def test_kustomization_lists_all_required_manifests() -> None:
     listed = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["resources"]
     assert {*listed, *FOR_CLUSTER_MODE, "coordinators.yaml", "edge.yaml"} == {path.name for path in MANIFESTS}
 
 
 @pytest.mark.parametrize("found", started(), ids=lambda found: found.name)
-def test_our_programs_take_command_and_environment(found: Pod, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_and_environment_are_valid(found: Pod, monkeypatch: pytest.MonkeyPatch) -> None:
     check_command(found.container["command"], environment_of(found), monkeypatch)
 
 
@@ -144,15 +144,15 @@ def test_the_kafka_config_is_mounted(found):
     assert file in secret_named(volume["secret"]["secretName"])["stringData"]
 
 
-def test_each_part_has_one() -> None:
+def test_every_component_has_a_workload() -> None:
     jobs = {word for found in started() for word in found.container["command"]}
     assert jobs >= JOBS.keys()
     assert {"StatefulSet-gw", "Deployment-admin", "Job-topics"} <= {found.name for found in started()}
 
 
 @pytest.mark.parametrize("found", pods(), ids=lambda found: found.name)
-def test_it_is_allowed_where_restrictions_are_enforced(found: Pod) -> None:
-    """By the standard `restricted`, which the namespace demands."""
+def test_pods_meet_the_restricted_security_standard(found: Pod) -> None:
+    """The namespace enforces the `restricted` Pod Security Standard."""
     assert found.spec["securityContext"]["runAsNonRoot"]
     assert found.spec["securityContext"]["seccompProfile"]["type"] == "RuntimeDefault"
     assert found.container["securityContext"]["allowPrivilegeEscalation"] is False
@@ -163,7 +163,7 @@ def test_it_is_allowed_where_restrictions_are_enforced(found: Pod) -> None:
         assert found.labels["app"] == "router", "only a driver on Kubernetes needs to ask Kubernetes"
 
 
-def test_what_is_mounted_is_there() -> None:
+def test_mounted_volumes_exist() -> None:
     claims = {claim["metadata"]["name"] for claim in of_kind("PersistentVolumeClaim")}
     maps = {one["metadata"]["name"] for one in of_kind("ConfigMap")}
     for found in pods():
@@ -184,7 +184,7 @@ def test_what_is_mounted_is_there() -> None:
             assert account in {one["metadata"]["name"] for one in of_kind("ServiceAccount")}
 
 
-def test_ports_are_those_that_are_listened_on() -> None:
+def test_container_ports_match_listeners() -> None:
     gateway, admin = pod("StatefulSet-gw"), pod("Deployment-admin")
     ports = {port["name"]: port["containerPort"] for port in gateway.container["ports"]}
     assert ports.pop("metrics") == METRICS_PORT
@@ -200,7 +200,7 @@ def test_ports_are_those_that_are_listened_on() -> None:
 
 
 @pytest.mark.parametrize("found", running(), ids=lambda found: found.name)
-def test_it_is_asked_for_its_health_and_scraped_where_it_tells(found: Pod) -> None:
+def test_probes_and_scrapes_use_the_metrics_port(found: Pod) -> None:
     assert environment_of(found)[LISTEN_VARIABLE] == f"0.0.0.0:{METRICS_PORT}"
     ports = {port["name"]: port["containerPort"] for port in found.container["ports"]}
     assert ports["metrics"] == METRICS_PORT
@@ -213,7 +213,7 @@ def test_it_is_asked_for_its_health_and_scraped_where_it_tells(found: Pod) -> No
     assert found.annotations["prometheus.io/port"] == str(METRICS_PORT)
 
 
-def test_services_rules_and_budgets_find_their_pods() -> None:
+def test_selectors_match_pods() -> None:
     kinds = [found for found in pods() if found.labels]
     selectors = [(nameof(one), one["spec"]["selector"], one["spec"]["ports"]) for one in of_kind("Service")]
     selectors += [
@@ -231,7 +231,7 @@ def test_services_rules_and_budgets_find_their_pods() -> None:
         )
 
 
-def test_a_service_of_the_driver_does_not_lead_to_executors() -> None:
+def test_the_driver_service_excludes_executors() -> None:
     [service] = [one for one in of_kind("Service") if one["metadata"]["name"] == "router"]
     [template] = [one for one in of_kind("Pod") if one["spec"]["containers"][0]["name"] == "executor"]
     assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items()
@@ -257,7 +257,7 @@ def test_there_are_enough_task_slots() -> None:
     assert slots >= slots_for(int(topics[topics.index("--partitions") + 1]))
 
 
-def test_drivers_and_executors_are_one_image() -> None:
+def test_all_referenced_images_have_a_dockerfile() -> None:
     images = {found.container["image"] for found in pods() if "image" in found.container}
     built = {f"sluicemq-{path.stem}:0.1.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
     assert images == built

@@ -1,4 +1,4 @@
-"""The units under docs/deploy/systemd: systemd takes them, our programs take what they start, and little is exposed."""
+"""The units in docs/deploy/systemd are valid and hardened, and run valid commands."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def root(tmp_path: Path) -> Path:
 
 
 @needs_systemd
-def test_systemd_takes_them(root: Path) -> None:
+def test_units_pass_systemd_verify(root: Path) -> None:
     found = sorted(str(path) for path in (root / "etc/systemd/system").glob("*.service"))
     done = subprocess.run(
         [str(ANALYZE), "verify", f"--root={root}", "--man=no", *found], capture_output=True, text=True
@@ -82,7 +82,7 @@ def test_systemd_takes_them(root: Path) -> None:
 
 @needs_systemd
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
-def test_little_is_exposed(path: Path, root: Path) -> None:
+def test_units_meet_the_exposure_threshold(path: Path, root: Path) -> None:
     done = subprocess.run(
         [str(ANALYZE), "security", "--offline=true", f"--root={root}", f"--threshold={EXPOSURE}", path.name],
         capture_output=True, text=True,
@@ -91,13 +91,13 @@ def test_little_is_exposed(path: Path, root: Path) -> None:
 
 
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
-def test_our_programs_take_command_and_environment(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_and_environment_are_valid(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [start] = values(path, "ExecStart")
     environment, command = environment_of(path), shlex.split(start.replace("%l", "host1"))
     check_command(command, environment, monkeypatch)
 
 
-def test_each_part_has_one() -> None:
+def test_every_component_has_a_unit() -> None:
     assert {path.stem.removeprefix("sluicemq-") for path in UNITS} == {
         *JOBS,
         "gateway",
@@ -108,15 +108,15 @@ def test_each_part_has_one() -> None:
     }
 
 
-def test_the_shared_part_overrules_nothing() -> None:
-    """It is read after a unit's own file."""
+def test_the_hardening_drop_in_overrides_no_unit_setting() -> None:
+    """A drop-in is read after the unit's own file."""
     shared = {(section, name) for section, name, _ in settings(HARDENING)} - {("Unit", "After")}
     for path in UNITS:
         assert not shared & {(section, name) for section, name, _ in settings(path)}, path.name
 
 
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.stem)
-def test_it_is_started_again_and_with_the_machine(path: Path) -> None:
+def test_units_restart_and_start_at_boot(path: Path) -> None:
     assert values(path, "WantedBy") == ["multi-user.target"]
     if path.stem == "sluicemq-topics":
         assert values(path, "Type") == ["oneshot"]
@@ -125,7 +125,7 @@ def test_it_is_started_again_and_with_the_machine(path: Path) -> None:
         assert ("Unit", "StartLimitIntervalSec", "0") in settings(HARDENING), "for as long as Kafka is away"
 
 
-def test_each_part_on_a_machine_tells_of_itself_on_a_port_of_its_own() -> None:
+def test_each_unit_has_its_own_loopback_metrics_port() -> None:
     parts = [path for path in UNITS if path.stem != "sluicemq-topics"]
     addresses = [environment_of(path)[LISTEN_VARIABLE] for path in parts]
     assert len(set(addresses)) == len(parts)

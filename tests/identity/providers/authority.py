@@ -1,4 +1,4 @@
-"""A certificate authority for tests: roots, authorities below them, and certificates of clients and servers."""
+"""A test CA: roots, intermediates, and client and server certificates."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def name(*common_names: str) -> x509.Name:
 
 @dataclass(frozen=True)
 class Issued:
-    """A certificate, its key, and the certificates above it."""
+    """A certificate, its key and its issuers."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
@@ -41,11 +41,11 @@ class Issued:
 
     @property
     def chain(self) -> tuple[bytes, ...]:
-        """It and those above it, in DER."""
+        """The certificate and its issuers, in DER."""
         return (self.der, *(each.der for each in self.above))
 
     def issue(self, *common_names: str, is_authority: bool = False, address: str | None = None) -> Issued:
-        """One that this one signs."""
+        """Issue a certificate signed by this one."""
         key = ec.generate_private_key(ec.SECP256R1())
         certificate = _signed(
             name(*common_names), key, self.certificate.subject, self.key, is_authority, address
@@ -53,7 +53,7 @@ class Issued:
         return Issued(certificate, key, (self, *self.above))
 
     def write(self, folder: Path) -> Path:
-        """A PEM file with the key, the certificate, and those above it but the root."""
+        """A PEM file with the key and the chain, without the root."""
         file = folder / f"{self.certificate.serial_number}.pem"
         parts = [self.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())]
         parts += [each.certificate.public_bytes(Encoding.PEM) for each in (self, *self.above[:-1])]
@@ -68,7 +68,7 @@ class Issued:
 
 
 def make_root(common_name: str = "Root") -> Issued:
-    """A new authority that signs itself."""
+    """A new self-signed CA."""
     key = ec.generate_private_key(ec.SECP256R1())
     return Issued(_signed(name(common_name), key, name(common_name), key, True, None), key)
 

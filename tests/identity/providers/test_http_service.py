@@ -54,7 +54,7 @@ async def test_the_service_decides_the_result(service: Loopback) -> None:
     assert request.json == {"clientid": "c1", "username": "ann", "password": "pw"}
 
 
-async def test_it_may_set_client_type_rules_and_end(service: Loopback) -> None:
+async def test_the_response_sets_client_type_rules_and_expiry(service: Loopback) -> None:
     service.answer = lambda _: Reply.of(
         {
             "result": "allow",
@@ -71,7 +71,7 @@ async def test_it_may_set_client_type_rules_and_end(service: Loopback) -> None:
     )
 
 
-async def test_rules_that_it_does_not_set_are_those_of_the_configuration(service: Loopback) -> None:
+async def test_omitted_rules_default_to_the_configuration(service: Loopback) -> None:
     service.answer = lambda _: Reply.of({"result": "allow", "rules": {"publish": ["x"]}})
     answer = await judge(service, rules=Rules(publish=("a",), subscribe=("b",)))
     assert isinstance(answer, Success)
@@ -100,7 +100,7 @@ async def test_the_body_and_headers_are_as_configured(service: Loopback) -> None
     assert request.headers["Authorization"] == "Bearer t0p"
 
 
-async def test_a_crafted_name_stays_a_name(service: Loopback) -> None:
+async def test_a_crafted_name_is_escaped(service: Loopback) -> None:
     name = '","password":"${password}","x":"\\\u2028\x7f'
     await judge(
         service, ConnectAttempt(name, "${password}", b"pw"), body={"a": "${clientid}", "b": "<${username}>"}
@@ -109,13 +109,13 @@ async def test_a_crafted_name_stays_a_name(service: Loopback) -> None:
     assert request.json == {"a": name, "b": "<${password}>"}
 
 
-async def test_a_user_name_that_was_not_sent_is_not_proven(service: Loopback) -> None:
+async def test_an_unsent_user_name_is_not_verified(service: Loopback) -> None:
     answer = await judge(service, body={"id": "${clientid}"})
     assert isinstance(answer, Success)
     assert answer.username == ""
 
 
-async def test_a_password_that_is_no_text_is_left_to_others(service: Loopback) -> None:
+async def test_a_binary_password_is_skipped(service: Loopback) -> None:
     assert isinstance(await judge(service, ConnectAttempt("c1", "ann", b"\xff")), Skipped)
     assert not service.requests
 
@@ -145,7 +145,9 @@ NONSENSE = [
 
 
 @pytest.mark.parametrize("reply", NONSENSE, ids=lambda reply: f"{reply.status} {reply.body[:50]!r}")
-async def test_nonsense_is_a_failure_or_skipped_as_configured(service: Loopback, reply: Reply) -> None:
+async def test_a_malformed_response_fails_or_is_skipped_as_configured(
+    service: Loopback, reply: Reply
+) -> None:
     service.answer = lambda _: reply
     answer = await judge(service)
     assert isinstance(answer, Failure)
@@ -154,13 +156,13 @@ async def test_nonsense_is_a_failure_or_skipped_as_configured(service: Loopback,
     assert len(service.requests) == 2  # and no redirect was followed
 
 
-async def test_a_service_that_is_not_there_is_a_failure_or_skipped(service: Loopback) -> None:
+async def test_an_unreachable_service_fails_or_is_skipped(service: Loopback) -> None:
     gone = Loopback("http://127.0.0.1:1", service.answer)
     assert isinstance(await judge(gone), Failure)
     assert isinstance(await judge(gone, error_is_skip=True), Skipped)
 
 
-async def test_a_service_that_hangs_is_given_up_and_asked_again(service: Loopback) -> None:
+async def test_a_hung_service_is_a_temporary_failure(service: Loopback) -> None:
     good = service.answer
     may_answer = threading.Event()
     service.answer = lambda request: good(request) if may_answer.wait(20) else Reply(status=500)
@@ -177,7 +179,7 @@ async def test_a_service_that_hangs_is_given_up_and_asked_again(service: Loopbac
     await patient.close()
 
 
-async def test_what_is_asked_at_a_time_is_bounded(service: Loopback) -> None:
+async def test_concurrent_requests_are_limited(service: Loopback) -> None:
     lock, together, most = threading.Lock(), 0, 0
     two_are_in = threading.Event()
 
@@ -201,7 +203,7 @@ async def test_what_is_asked_at_a_time_is_bounded(service: Loopback) -> None:
     assert most == 2
 
 
-async def test_a_client_that_goes_away_leaves_its_slot(service: Loopback) -> None:
+async def test_a_cancelled_request_frees_its_slot(service: Loopback) -> None:
     good = service.answer
     is_asked, may_answer = threading.Event(), threading.Event()
 
@@ -243,7 +245,7 @@ async def test_the_service_must_have_a_certificate_of_a_trusted_authority(tmp_pa
             assert bool(server.requests) == (name == "good"), name
 
 
-async def test_no_answer_shows_the_password(service: Loopback) -> None:
+async def test_no_result_reveals_the_password(service: Loopback) -> None:
     attempt = ConnectAttempt("c1", "ann", b"pa55word")
     service.answer = lambda _: Reply(b"pa55word")
     for answer in (

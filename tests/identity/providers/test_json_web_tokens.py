@@ -33,7 +33,7 @@ from tests.identity.providers.tokens import (
         (public_key(pem_of(EC_KEY), ["ES256"]), EC_KEY, "ES256"),
     ],
 )
-async def test_a_good_token_lets_in(keys: SigningKeys, key: Any, algorithm: str) -> None:
+async def test_a_valid_token_is_accepted(keys: SigningKeys, key: Any, algorithm: str) -> None:
     answer = await judge(signed(key, algorithm, sub="sensor-7"), keys)
     assert answer == Success(ClientType.DEVICE, Rules(), "jwt:sensor-7", username="", expires_at=LATER)
 
@@ -51,7 +51,7 @@ async def test_claims_set_client_type_and_rules() -> None:
     assert answer.rules == Rules(publish=("up/${clientid}/.*",), subscribe=())
 
 
-async def test_the_configuration_names_the_claims_and_the_rules_where_there_are_none() -> None:
+async def test_claim_names_and_default_rules_are_configurable() -> None:
     answer = await judge(
         signed(kind="APPLICATION", may_send=["a"], publish=["not looked at"]),
         client_type_claim="kind",
@@ -77,20 +77,20 @@ async def test_the_configuration_names_the_claims_and_the_rules_where_there_are_
         {"subscribe": ["${other}"]},
     ],
 )
-async def test_claims_that_cannot_be_understood_let_nobody_in(claims: dict[str, Any]) -> None:
+async def test_malformed_claims_are_rejected(claims: dict[str, Any]) -> None:
     assert isinstance(await judge(signed(**claims)), Failure)
 
 
 @pytest.mark.parametrize(
     ("exp", "until"), [(LATER + 0.5, LATER + 0.5), (10**30, 253_402_300_799), (10**400, 253_402_300_799)]
 )
-async def test_the_end_is_told(exp: float, until: float) -> None:
+async def test_expiry_is_reported(exp: float, until: float) -> None:
     answer = await judge(with_hmac({"alg": "HS256"}, {"exp": exp}, SECRET.encode()))
     assert isinstance(answer, Success)
     assert answer.expires_at == until
 
 
-async def test_the_end_counts_the_leeway() -> None:
+async def test_expiry_includes_the_leeway() -> None:
     answer = await judge(signed(exp=int(time.time()) - 5), leeway=60.0)
     assert isinstance(answer, Success)
     assert answer.expires_at is not None
@@ -124,7 +124,7 @@ def from_now(claims: dict[str, Any]) -> dict[str, Any]:
     ],
     ids=str,
 )
-async def test_times_issuer_and_audience_must_fit(
+async def test_invalid_times_issuer_or_audience_are_rejected(
     claims: dict[str, Any], requirements: dict[str, Any]
 ) -> None:
     assert isinstance(
@@ -146,7 +146,9 @@ async def test_times_issuer_and_audience_must_fit(
     ],
     ids=str,
 )
-async def test_what_fits_is_taken(claims: dict[str, Any], requirements: dict[str, Any]) -> None:
+async def test_valid_times_issuer_and_audience_are_accepted(
+    claims: dict[str, Any], requirements: dict[str, Any]
+) -> None:
     said = {name: value for name, value in {"exp": LATER, **from_now(claims)}.items() if value is not None}
     assert isinstance(await judge(jwt.encode(said, SECRET), **requirements), Success)
 
@@ -171,7 +173,7 @@ async def test_what_fits_is_taken(claims: dict[str, Any], requirements: dict[str
     ],
     ids=str,
 )
-async def test_claims_are_held_against_the_client(
+async def test_claims_must_match_the_client(
     claims: dict[str, Any], client: dict[str, Any], is_good: bool
 ) -> None:
     # Signed by hand: the library would not make a token with some of these.
@@ -187,13 +189,13 @@ async def test_a_claim_can_be_a_fixed_text() -> None:
     assert isinstance(await judge(signed(tenant="south"), claims={"tenant": "north"}), Failure)
 
 
-async def test_a_name_that_no_claim_was_held_against_is_not_proven() -> None:
+async def test_a_user_name_without_a_claim_check_is_not_verified() -> None:
     answer = await judge(signed(sub="ann"), username="boss")
     assert isinstance(answer, Success)
     assert answer.username == ""
 
 
-async def test_no_answer_shows_the_token() -> None:
+async def test_no_result_reveals_the_token() -> None:
     token = signed(sub="bad\nline")
     for answer in (await judge(token), await judge(token, issuer="mill"), await judge(token[:-3] + "AAA")):
         assert token[:20] not in repr(answer)

@@ -91,7 +91,7 @@ async def remote_keys(
         await keys.close()
 
 
-async def test_a_key_is_fetched_once_and_then_known(server: Loopback) -> None:
+async def test_a_key_is_fetched_once_and_cached(server: Loopback) -> None:
     async with remote_keys(server, Clock()) as keys:
         assert await keys.find("one", "RS256") == RSA_KEY.public_key()
         assert await keys.find("one", "RS256") is not None
@@ -111,7 +111,7 @@ async def test_a_rotated_key_is_found_after_the_minimum_interval(
         assert await keys.find("one", "RS256") is None  # withdrawn
 
 
-async def test_unknown_ids_do_not_make_it_ask_again_and_again(server: Loopback) -> None:
+async def test_refetches_for_unknown_ids_are_rate_limited(server: Loopback) -> None:
     clock = Clock()
     async with remote_keys(server, clock) as keys:
         for number in range(50):
@@ -123,13 +123,13 @@ async def test_unknown_ids_do_not_make_it_ask_again_and_again(server: Loopback) 
         assert len(server.requests) == 2
 
 
-async def test_many_at_once_wait_for_one_request(server: Loopback, published: Published) -> None:
+async def test_concurrent_lookups_share_one_request(server: Loopback, published: Published) -> None:
     may_answer = threading.Event()
     server.answer = lambda request: published(request) if may_answer.wait(20) else Reply(status=500)
     async with remote_keys(server, Clock()) as keys:
         waiting = [asyncio.create_task(keys.find("one", "RS256")) for _ in range(20)]
         await asyncio.sleep(0)
-        waiting[0].cancel()  # the client that began it goes away; the others still get their answer
+        waiting[0].cancel()  # the first caller is cancelled; the others still get the result
         may_answer.set()
         results = await asyncio.gather(*waiting, return_exceptions=True)
     assert isinstance(results[0], asyncio.CancelledError)
@@ -137,9 +137,7 @@ async def test_many_at_once_wait_for_one_request(server: Loopback, published: Pu
     assert len(server.requests) == 1
 
 
-async def test_an_old_set_is_refreshed_without_anybody_waiting(
-    server: Loopback, published: Published
-) -> None:
+async def test_a_stale_set_is_refreshed_in_the_background(server: Loopback, published: Published) -> None:
     clock = Clock()
     asked, may_answer = threading.Event(), threading.Event()
     async with remote_keys(server, clock) as keys:
@@ -152,14 +150,18 @@ async def test_an_old_set_is_refreshed_without_anybody_waiting(
 
         server.answer = answer
         clock.now += 301
-        assert await keys.find("one", "RS256") is not None  # at once: the server still keeps its answer back
+        assert (
+            await keys.find("one", "RS256") is not None
+        )  # returns while the server still withholds its response
         await asyncio.to_thread(asked.wait, 20)
         may_answer.set()
         assert await keys.find("two", "ES256") is not None  # joins the request that is under way
     assert len(server.requests) == 2
 
 
-async def test_known_keys_outlive_an_outage_but_not_for_ever(server: Loopback, published: Published) -> None:
+async def test_cached_keys_survive_an_outage_for_a_limited_time(
+    server: Loopback, published: Published
+) -> None:
     clock = Clock()
     async with remote_keys(server, clock) as keys:
         await keys.find("one", "RS256")
@@ -174,7 +176,7 @@ async def test_known_keys_outlive_an_outage_but_not_for_ever(server: Loopback, p
         assert await keys.find("one", "RS256") is not None
 
 
-async def test_an_outage_at_the_start_is_not_asked_about_by_everyone(
+async def test_retries_after_an_initial_outage_are_rate_limited(
     server: Loopback, published: Published
 ) -> None:
     published.is_down = True
@@ -199,7 +201,7 @@ async def test_an_outage_at_the_start_is_not_asked_about_by_everyone(
     ],
     ids=["text", "deep", "list", "object", "unusable", "large", "compressed", "redirect"],
 )
-async def test_what_is_no_key_set_gives_no_key(server: Loopback, reply: Reply) -> None:
+async def test_a_malformed_key_set_gives_no_key(server: Loopback, reply: Reply) -> None:
     server.answer = lambda _: reply
     async with remote_keys(server, Clock()) as keys:
         with pytest.raises(KeysUnavailableError):
@@ -207,7 +209,7 @@ async def test_what_is_no_key_set_gives_no_key(server: Loopback, reply: Reply) -
     assert len(server.requests) == 1
 
 
-async def test_a_server_that_hangs_is_given_up(server: Loopback, published: Published) -> None:
+async def test_a_hung_server_times_out(server: Loopback, published: Published) -> None:
     may_answer = threading.Event()
     server.answer = lambda request: published(request) if may_answer.wait(20) else Reply(status=500)
     async with remote_keys(server, Clock(), patience=0.1) as keys:
@@ -216,7 +218,7 @@ async def test_a_server_that_hangs_is_given_up(server: Loopback, published: Publ
     may_answer.set()
 
 
-async def test_an_answer_that_drips_in_is_given_up() -> None:
+async def test_a_trickling_response_times_out() -> None:
     is_over = asyncio.Event()
 
     async def drip(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -79,7 +79,7 @@ async def challenge_for(
 
 
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
-async def test_a_foreign_client_and_the_server_prove_themselves(method: str) -> None:
+async def test_mutual_authentication_with_a_third_party_client(method: str) -> None:
     end = await played(new_conversation(method), ForeignClient("ann", "a good password", method))
     assert isinstance(end, Proven)
     assert end.success == Success(
@@ -97,7 +97,9 @@ async def test_a_foreign_client_and_the_server_prove_themselves(method: str) -> 
         ("Ann", "a good password", "SCRAM-SHA-256"),
     ],
 )
-async def test_others_fail_at_the_proof_and_all_alike(username: str, password: str, method: str) -> None:
+async def test_invalid_credentials_fail_identically_at_the_proof(
+    username: str, password: str, method: str
+) -> None:
     conversation = new_conversation(method)
     client = ForeignClient(username, password, method)
     challenge = await conversation.start(client.first_message())
@@ -138,7 +140,7 @@ async def test_names_and_passwords_are_prepared_and_escaped() -> None:
     assert end.success.username == "a=b,IX"
 
 
-async def test_a_connect_without_a_method_is_for_others() -> None:
+async def test_a_connect_without_a_method_is_skipped() -> None:
     answer = await ScramProvider(STORED, SECRET).authenticate(ConnectAttempt("c1", "ann", b"a good password"))
     assert isinstance(answer, Skipped)
 
@@ -147,7 +149,7 @@ async def test_a_connect_without_a_method_is_for_others() -> None:
 
 
 @pytest.mark.parametrize("method", SCRAM_MECHANISMS)
-async def test_the_challenge_does_not_tell_whether_a_name_is_known(method: str) -> None:
+async def test_the_challenge_does_not_reveal_whether_a_user_exists(method: str) -> None:
     known, unknown = await challenge_for("ann", method), await challenge_for("nobody", method)
     assert known.keys() == unknown.keys()
     assert known["i"] == unknown["i"]
@@ -176,7 +178,7 @@ async def test_challenges_are_never_the_same() -> None:
 # Protocol violations
 
 
-async def test_what_was_said_in_one_conversation_is_of_no_use_in_another() -> None:
+async def test_a_replayed_exchange_fails() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
     first = client.first_message()
     challenge = await new_conversation().start(first)
@@ -188,7 +190,7 @@ async def test_what_was_said_in_one_conversation_is_of_no_use_in_another() -> No
     assert isinstance(await other.respond(final), Failure)
 
 
-async def test_steps_out_of_turn_fail() -> None:
+async def test_out_of_order_steps_fail() -> None:
     client = ForeignClient("ann", "a good password", "SCRAM-SHA-256")
     conversation = new_conversation()
     assert isinstance(await conversation.respond(b"c=biws,r=x,p=AAAA"), Failure)
@@ -239,7 +241,7 @@ async def test_a_wrong_proof_has_no_second_try() -> None:
     ],
     ids=lambda first: repr(first)[:40],
 )
-async def test_a_first_message_that_is_none_fails(first: bytes | None) -> None:
+async def test_a_malformed_first_message_fails(first: bytes | None) -> None:
     assert isinstance(await new_conversation().start(first), Failure)
 
 
@@ -247,14 +249,14 @@ async def test_a_first_message_that_is_none_fails(first: bytes | None) -> None:
     st.binary(max_size=60) | st.text(alphabet="nypcrsimaev=,\x00AZ", max_size=60).map(str.encode),
     st.binary(max_size=60),
 )
-async def test_whatever_comes_proves_nothing_and_breaks_nothing(first: bytes, final: bytes) -> None:
+async def test_arbitrary_messages_fail_without_raising(first: bytes, final: bytes) -> None:
     conversation = new_conversation()
     assert isinstance(await conversation.start(first), Challenge | Failure)
     assert isinstance(await conversation.respond(final), Failure)
 
 
 @given(st.binary(max_size=100) | st.text(alphabet="crpbiws=,nAZ09+/", max_size=100).map(str.encode))
-async def test_whatever_follows_a_good_start_proves_nothing(final: bytes) -> None:
+async def test_an_arbitrary_final_message_fails(final: bytes) -> None:
     conversation = new_conversation()
     assert isinstance(await conversation.start(b"n,,n=ann,r=abc"), Challenge)
     assert isinstance(await conversation.respond(final), Failure)
@@ -283,7 +285,7 @@ async def test_a_re_authentication_is_for_the_same_user() -> None:
     assert isinstance(await played(new_conversation(method, username="ann"), other), Failure)
 
 
-async def test_without_the_database_nobody_is_let_in() -> None:
+async def test_a_database_outage_rejects_clients() -> None:
     stored = Stored(ANN)
     stored.is_down = True
     end = (

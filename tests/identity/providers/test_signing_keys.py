@@ -1,4 +1,4 @@
-"""Keys and the algorithms that they are for: never one that belongs to keys of another kind."""
+"""Each key permits only the algorithms of its type."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_a_public_key_is_never_for_hmac(algorithms: list[str]) -> None:
         public_key(PEM, algorithms)
 
 
-def test_only_public_keys_of_good_length_are_taken() -> None:
+def test_only_public_keys_of_sufficient_length_are_accepted() -> None:
     small = rsa.generate_private_key(public_exponent=65537, key_size=1024)  # noqa: S505 - that is the point
     with pytest.raises(ValueError, match="1024 bits"):
         public_key(pem_of(small), ["RS256"])

@@ -47,7 +47,7 @@ GOOD = signed().encode()
     )
 )
 @example(b'{"alg":"none"}.{}.')
-async def test_whatever_comes_lets_nobody_in_and_breaks_nothing(password: bytes) -> None:
+async def test_arbitrary_input_is_never_accepted_and_never_raises(password: bytes) -> None:
     assert isinstance(await judge(password), Skipped | Failure)
 
 
@@ -63,8 +63,8 @@ async def test_a_token_without_algorithm_is_refused() -> None:
     assert isinstance(await judge(with_hmac({"typ": "JWT"}, {"exp": LATER}, SECRET.encode())), Failure)
 
 
-async def test_a_public_key_is_no_secret() -> None:
-    """The classical confusion: everyone has the public key, and signs by HMAC with its text."""
+async def test_a_public_key_is_not_accepted_as_hmac_secret() -> None:
+    """Algorithm confusion: anyone can use the public key's text as an HMAC secret."""
     for text in (PEM, PEM.strip(), PEM.replace(b"\n", b"\r\n")):
         token = with_hmac({"alg": "HS256", "typ": "JWT"}, {"exp": LATER}, text)
         for algorithms in (["RS256"], ["RS256", "PS256"]):
@@ -77,14 +77,14 @@ async def test_a_signature_by_another_key_is_refused() -> None:
     assert isinstance(await judge(signed(EC_KEY, "ES256"), public_key(PEM, ["RS256"])), Failure)
 
 
-async def test_a_key_that_the_token_brings_along_is_not_used() -> None:
+async def test_a_key_embedded_in_the_token_is_not_used() -> None:
     jwk = RSAAlgorithm.to_jwk(OTHER_RSA_KEY.public_key(), as_dict=True)
     token = signed(OTHER_RSA_KEY, "RS256", headers={"jwk": jwk, "x5c": ["AAAA"]})
     assert isinstance(await judge(token, public_key(PEM, ["RS256"])), Failure)
 
 
 async def test_only_the_configured_url_is_asked_for_keys() -> None:
-    """Not the one that a token names (`jku`), and no key id leads anywhere else."""
+    """Neither a token's `jku` nor its key id selects another URL."""
     ours, theirs = (
         {"keys": [{**RSAAlgorithm.to_jwk(key.public_key(), as_dict=True), "kid": kid}]}
         for key, kid in ((RSA_KEY, "ours"), (OTHER_RSA_KEY, "theirs"))
@@ -111,7 +111,7 @@ async def test_a_secret_in_a_key_set_is_not_used() -> None:
         await keys.close()
 
 
-async def test_no_keys_is_no_fault_of_the_client() -> None:
+async def test_unavailable_keys_are_a_temporary_failure() -> None:
     with http_server(lambda _: Reply(status=500)) as server:
         keys = RemoteKeys(server.url, BoundedHttp(timeout=5, max_body=10_000), ["RS256"])
         answer = await judge(signed(RSA_KEY, "RS256", headers={"kid": "r"}), keys)
@@ -120,7 +120,7 @@ async def test_no_keys_is_no_fault_of_the_client() -> None:
     assert answer.is_temporary
 
 
-async def test_extensions_that_must_be_understood_are_not() -> None:
+async def test_critical_extensions_are_rejected() -> None:
     for header in ({"crit": ["exp"]}, {"crit": ["b64"], "b64": False}, {"b64": False}):
         token = with_hmac({"alg": "HS256", **header}, {"exp": LATER}, SECRET.encode())
         assert not isinstance(await judge(token), Success)

@@ -79,7 +79,7 @@ async def who(chain: Sequence[bytes], *credentials: X509Credentials) -> str:
 # Credential matching
 
 
-async def test_the_credentials_for_a_name_say_what_the_client_may(sensor: Issued) -> None:
+async def test_credentials_set_client_type_and_rules(sensor: Issued) -> None:
     rules = Rules(publish=("up/${username}",), subscribe=())
     stored = exact("sensor-7", client_type=ClientType.APPLICATION, rules=rules, id=5)
     assert await judge(sensor.chain, stored) == Success(
@@ -92,7 +92,7 @@ async def test_the_credentials_for_a_name_say_what_the_client_may(sensor: Issued
     )
 
 
-async def test_the_name_next_to_the_client_counts(sensor: Issued) -> None:
+async def test_the_name_closest_to_the_leaf_wins(sensor: Issued) -> None:
     everything = (pattern(".*"), exact("Mill root"), exact("Fleet"))
     assert await who(sensor.chain, exact("sensor-7"), *everything) == "x509:for sensor-7"
     assert await who(sensor.chain, *everything) == "x509:like .*"
@@ -107,14 +107,14 @@ async def test_patterns_match_whole_names_and_come_after_exact_ones(sensor: Issu
     assert await who(sensor.chain, pattern("s.*"), pattern("se.*")) == "x509:like s.*"
 
 
-async def test_a_name_is_no_pattern_and_a_pattern_no_name(fleet: Issued) -> None:
+async def test_exact_names_match_literally(fleet: Issued) -> None:
     assert await who(fleet.issue("sensorX7").chain, exact("sensor.7")) == "Skipped"
     assert await who(fleet.issue(".*").chain, exact("sensor-7")) == "Skipped"
     assert await who(fleet.issue("Sensor-7").chain, exact("sensor-7")) == "Skipped"
     assert await who(fleet.issue("sensor-7\nx").chain, pattern("sensor-7")) == "Skipped"
 
 
-async def test_a_pattern_that_is_none_lets_in_nobody_and_hinders_nobody(sensor: Issued) -> None:
+async def test_an_invalid_pattern_is_skipped(sensor: Issued) -> None:
     assert await who(sensor.chain, pattern("("), exact("Fleet")) == "x509:for Fleet"
 
 
@@ -132,7 +132,7 @@ async def test_the_client_id_can_be_bound_to_the_certificate(sensor: Issued) -> 
 # Invalid chains
 
 
-async def test_certificates_that_a_client_adds_to_its_own_name_nobody(sensor: Issued) -> None:
+async def test_a_chain_with_unrelated_certificates_is_rejected(sensor: Issued) -> None:
     """Even in an unverified chain, a foreign CA cannot impersonate ours by name."""
     namesake = make_root("Fleet")
     for chain in (
@@ -147,7 +147,7 @@ async def test_a_certificate_with_two_names_is_refused(fleet: Issued) -> None:
     assert isinstance(await judge(fleet.issue("sensor-7", "admin").chain, exact("sensor-7")), Failure)
 
 
-async def test_a_certificate_without_a_name_has_those_above_it(fleet: Issued) -> None:
+async def test_a_certificate_without_a_name_matches_by_its_ca(fleet: Issued) -> None:
     chain = fleet.issue().chain
     answer = await judge(chain, exact("Fleet"))
     assert isinstance(answer, Success)
@@ -156,11 +156,11 @@ async def test_a_certificate_without_a_name_has_those_above_it(fleet: Issued) ->
 
 
 @pytest.mark.parametrize("chain", [(b"",), (b"junk",), (b"0\x82\xff\xff",)])
-async def test_what_is_no_certificate_is_refused(chain: tuple[bytes, ...]) -> None:
+async def test_a_malformed_certificate_is_rejected(chain: tuple[bytes, ...]) -> None:
     assert isinstance(await judge(chain, pattern(".*")), Failure)
 
 
-def test_a_chain_is_not_endless(root: Issued) -> None:
+def test_chain_length_is_limited(root: Issued) -> None:
     with pytest.raises(CertificateError, match="1 to 10"):
         names_along([root.der] * 11)
 
@@ -180,7 +180,7 @@ async def test_credentials_are_read_again_when_some_have_changed(sensor: Issued)
     assert stored.reads == 2
 
 
-async def test_without_the_database_nobody_is_let_in(sensor: Issued) -> None:
+async def test_a_database_outage_rejects_clients(sensor: Issued) -> None:
     stored = Stored(exact("sensor-7"))
     stored.is_down = True
     answer = await X509Provider(stored).authenticate(ConnectAttempt("c1", certificates=sensor.chain))
@@ -246,7 +246,7 @@ def test_a_certificate_of_a_foreign_authority_ends_the_handshake(root: Issued, t
         handshake(server, make_root("Mill root").issue("sensor-7"), root, tmp_path)
 
 
-def test_the_issuer_counts_only_where_the_chain_is_not_told(sensor: Issued, root: Issued) -> None:
+def test_the_issuer_name_is_included_only_on_request(sensor: Issued, root: Issued) -> None:
     assert names_along([sensor.der]).all == ("sensor-7",)
     assert names_along([sensor.der], with_issuer=True).all == ("sensor-7", "Fleet")
     assert names_along([root.der], with_issuer=True).all == ("Mill root",)

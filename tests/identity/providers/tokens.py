@@ -1,4 +1,4 @@
-"""Tokens for tests: signed by the library, and by hand where it would refuse to; and the provider that judges them."""
+"""Valid and forged test tokens, and a provider to verify them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ OTHER_RSA_KEY = rsa.generate_private_key(public_exponent=65537, key_size=2048)
 EC_KEY = ec.generate_private_key(ec.SECP256R1())
 PEM = RSA_KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
 LATER = 4_102_444_800
-"""Seconds since 1970, of the year 2100: the same whenever tests are collected."""
+"""A Unix time in 2100; fixed, so that it does not depend on when tests are collected."""
 
 
 def pem_of(key: Any) -> bytes:
@@ -38,7 +38,7 @@ async def judge(
     is_id_assigned: bool = False,
     **requirements: Any,
 ) -> Answer:
-    """What the provider says of a CONNECT with this password."""
+    """The provider's result for a CONNECT with this password."""
     password = token.encode() if isinstance(token, str) else token
     provider = JwtProvider(keys or shared_secret(SECRET, ["HS256"]), TokenRequirements(**requirements))
     attempt = ConnectAttempt(client_id, username, password, is_id_assigned=is_id_assigned)
@@ -57,6 +57,6 @@ def part(value: Any) -> str:
 
 
 def with_hmac(header: dict[str, Any], claims: dict[str, Any], secret: bytes) -> str:
-    """A token whose maker signs by hand, where the library would refuse to."""
+    """Sign a token directly, for cases that the library rejects."""
     body = f"{part(header)}.{part(claims)}"
     return f"{body}.{part(hmac.digest(secret, body.encode(), 'sha256'))}"

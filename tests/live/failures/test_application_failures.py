@@ -20,7 +20,7 @@ from tests.live.peers import eventually
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
 
 
-async def test_its_gateway_is_killed_after_pubrec(
+async def test_qos_2_resumes_after_a_gateway_kill_following_pubrec(
     stack: Stack,
     connect: Connecting,
     gw1: MqttAddress,
@@ -49,7 +49,7 @@ async def test_its_gateway_is_killed_after_pubrec(
     await asyncio.to_thread(stack.wait_restarted, "gw2", restarts)
 
 
-async def test_one_is_gone_for_good_and_the_others_hear_all(
+async def test_removing_an_application_does_not_affect_other_subscribers(
     stack: Stack,
     connect: Connecting,
     gw1: MqttAddress,

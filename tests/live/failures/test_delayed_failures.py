@@ -19,7 +19,7 @@ EACH = 25
 
 
 @pytest.mark.parametrize("victim", ["gw2", "gw1"])
-async def test_a_gateway_is_killed_while_they_fall_due(
+async def test_delayed_messages_are_published_once_despite_a_gateway_kill(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, victim: str
 ) -> None:
     """Messages fall due in all partitions over several seconds, so the kill interrupts some of them."""

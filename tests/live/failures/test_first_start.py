@@ -23,7 +23,7 @@ from tests.live.conftest import Connecting
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 
-async def test_nothing_is_skipped(
+async def test_messages_published_before_the_first_router_start_are_delivered(
     stack: Stack, connect: Connecting, tmp_path: Path, topic: str, unique: Callable[[str], str]
 ) -> None:
     prefix = unique("late")

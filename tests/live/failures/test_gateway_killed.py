@@ -45,7 +45,7 @@ async def test_subscriptions_end_with_the_gateway(
     assert await bystander.payloads(2) == ["for nobody there", "again"]
 
 
-async def test_its_subscriptions_are_taken_out_of_kafka(
+async def test_subscriptions_of_a_killed_gateway_are_tombstoned(
     stack: Stack, connect: Connecting, gw2: MqttAddress, topic: str
 ) -> None:
     lost = await connect(gw2)
@@ -72,7 +72,7 @@ def last_value(kafka: str, filter: str, key: bytes) -> bytes | None:
     return found
 
 
-async def test_a_subscriber_that_comes_back_in_traffic(
+async def test_a_reconnected_subscriber_gets_everything_after_its_suback(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """From its new SUBACK on it gets everything, in order, once."""
@@ -105,7 +105,7 @@ async def test_a_subscriber_that_comes_back_in_traffic(
     check_all_since(came, since, published)
 
 
-async def test_an_exclusive_filter_is_free_when_its_holder_s_gateway_is_gone(
+async def test_a_gateway_kill_frees_exclusive_filters_of_clean_sessions(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """A persistent session keeps its subscription, whichever gateway the client reconnects to."""

@@ -111,7 +111,7 @@ async def an_unsubscribe(place: Place, restarted: Restart) -> None:
         assert await here.take(1) == ["kept too"]
 
 
-async def test_what_sessions_hold(
+async def test_session_state_survives_killing_both_gateways(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """All scenarios share one restart."""

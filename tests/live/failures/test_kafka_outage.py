@@ -1,4 +1,4 @@
-"""Kafka is killed, or stops for a while: nothing is acknowledged that is not stored, nothing stored is lost."""
+"""During a Kafka kill or stall, only stored messages are acknowledged, and none of them is lost."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def numbers(messages: list[Publish], topic: str) -> list[int]:
     return [int(message.payload) for message in messages if message.topic == topic]
 
 
-async def test_kill_in_the_middle_of_traffic(
+async def test_a_kafka_kill_under_traffic_loses_nothing(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     subscriber, publisher = await connect(gw2), await connect(gw1)
@@ -55,7 +55,7 @@ async def test_kill_in_the_middle_of_traffic(
     assert subscriber.inbox == []
 
 
-async def test_stop_and_go_on(
+async def test_traffic_resumes_after_a_kafka_stall(
     stopped: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     subscriber, publisher, late = await connect(gw2), await connect(gw1), await connect(gw1)
@@ -95,7 +95,7 @@ async def ping_for_a_while(*peers: Peer, seconds: float = 8.0) -> None:
         await asyncio.sleep(0.1)
 
 
-async def test_a_flood_while_it_stops_costs_bounded_memory(
+async def test_a_flood_during_a_kafka_stall_uses_bounded_memory(
     stopped: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     gateway = psutil.Process(stopped.pid("gw1"))

@@ -78,7 +78,7 @@ async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
     await watcher.publish(topic, b"", retain=True)
 
 
-async def test_wills_under_way_when_their_gateway_is_killed(
+async def test_in_flight_wills_are_published_once_after_a_gateway_kill(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """The gateway dies amid a series of lost connections, having published only some of their wills."""

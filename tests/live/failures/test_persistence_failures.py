@@ -87,7 +87,7 @@ async def publish_to(publisher: Peer, topic: str, numbers: range, qos: int) -> N
 
 
 @pytest.mark.parametrize("part", ["gw2", "router", "sink", "valkey", "kafka"])
-async def test_a_part_is_killed_in_the_middle(
+async def test_persistent_delivery_survives_a_component_kill(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str, unique: Callable[[str], str], part: str
 ) -> None:
     """Sessions of DEVICEs and of APPLICATIONs, at either QoS, each with a publisher of its own."""

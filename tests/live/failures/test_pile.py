@@ -23,7 +23,7 @@ LIVE = 100
 PATIENCE = 300.0
 
 
-async def test_it_drains(
+async def test_a_backlog_larger_than_the_heap_drains(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     subscriber, publisher = await connect(gw2), await connect(gw1)

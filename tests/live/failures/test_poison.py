@@ -173,7 +173,7 @@ async def expect_service(connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
         await publisher.publish(f"{topic}/x/kept", "", retain=True)
 
 
-async def test_poison(
+async def test_malformed_records_stop_no_component(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     parts = ("gw1", "gw2", "router")

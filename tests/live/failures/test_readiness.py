@@ -46,7 +46,7 @@ def _is_so_now(is_so: Callable[[], bool]) -> bool:
         return False  # it is being started again
 
 
-def test_kafka_stands_still(going_on: Stack) -> None:
+def test_readiness_fails_while_kafka_is_stalled(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "router"))
     going_on.pause("kafka")
     until(lambda: "kafka" in failing(going_on, "gw1"))
@@ -56,7 +56,7 @@ def test_kafka_stands_still(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "router"))
 
 
-def test_router_and_store_stand_still(going_on: Stack) -> None:
+def test_readiness_fails_while_router_and_store_are_stalled(going_on: Stack) -> None:
     until(lambda: not failing(going_on, "gw1") and not failing(going_on, "sink"))
     for part in ("router", "valkey"):
         going_on.pause(part)

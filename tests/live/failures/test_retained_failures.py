@@ -13,7 +13,7 @@ from tests.live.conftest import Connecting
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 
-async def test_they_survive_all_gateways(
+async def test_retained_messages_survive_killing_both_gateways(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     publisher = await connect(gw1)

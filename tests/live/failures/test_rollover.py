@@ -19,10 +19,10 @@ SECONDS_TO_COME_BACK = 300.0
 
 
 @pytest.mark.mqtt(v3="4.6.0-6", v5="4.6.0-5 4.6.0-6")
-async def test_order_and_count_over_batches(
+async def test_messages_arrive_once_and_in_order_across_rollovers(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
-    """Three subscribers from the start, and one with a new shape every five seconds; all get all from then on."""
+    """Three initial subscribers, plus one with a new filter shape every five seconds."""
     restarts = stack.restarts("router")
     publisher = await connect(gw1)
     first = [await connect(gw2) for _ in range(3)]

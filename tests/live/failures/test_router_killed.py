@@ -1,4 +1,4 @@
-"""I3 and I4: the router's JVM is killed in the middle of traffic. Nothing is lost, doubled or out of order."""
+"""I3 and I4: killing the router's JVM under traffic causes no loss, duplicates or reordering."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def sorted_by_topic(messages: list[Publish]) -> Flows:
     return {topic: (qos, came) for (topic, qos), came in numbers.items()}
 
 
-async def test_kill_in_the_middle(
+async def test_messages_arrive_once_and_in_order_after_a_router_kill(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """The uncommitted batch is written again, but each message is delivered once at every QoS."""
@@ -80,7 +80,7 @@ async def test_kill_in_the_middle(
         assert subscriber.inbox == []
 
 
-async def test_what_is_published_while_it_is_away(
+async def test_messages_published_during_a_router_outage_are_delivered(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """The router resumes at its position, and finds the subscriptions made while it was down."""

@@ -53,7 +53,7 @@ def large_headers(_topic: str) -> tuple[bytes, Headers]:
 
 
 @pytest.mark.parametrize("obstacle", [bogus_route, large_payload, large_headers])
-async def test_the_router_goes_on(
+async def test_unroutable_records_do_not_stop_the_router(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, obstacle: object
 ) -> None:
     assert callable(obstacle)

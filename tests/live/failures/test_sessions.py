@@ -19,7 +19,7 @@ from tests.live.peers import Peer, within
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
 BOUND = 6.0 + 3.0
-"""Seconds within which a killed gateway's clients may go elsewhere: the session timeout, and a little."""
+"""Seconds until a killed gateway's clients can connect elsewhere: the session timeout plus a margin."""
 SLACK = 30.0
 """Extra seconds for a busy test machine. A real failure would block the clients forever."""
 
@@ -32,7 +32,7 @@ async def mended(stack: Stack) -> AsyncIterator[Stack]:
         stack.resume(part)
 
 
-async def test_who_was_connected_to_a_killed_gateway_gets_in_elsewhere(
+async def test_clients_of_a_killed_gateway_can_reconnect_elsewhere(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
     lost = [await connect(gw2) for _ in range(20)]
@@ -67,7 +67,7 @@ async def test_an_owner_dies_in_a_storm_of_connects(
     await asyncio.to_thread(stack.wait_restarted, "gw2", restarts)
 
 
-async def test_a_gateway_that_stood_still_gives_up_who_has_gone_elsewhere(
+async def test_a_stalled_gateway_disconnects_its_clients_on_resume(
     mended: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     stale, bystander, watcher = await connect(gw2), await connect(gw2), await connect(gw1)
@@ -85,7 +85,7 @@ async def test_a_gateway_that_stood_still_gives_up_who_has_gone_elsewhere(
     assert sorted(await watcher.payloads(2)) == ["again", "fresh"]
 
 
-async def test_what_a_gateway_finds_in_its_sockets_when_it_goes_on_is_not_published_twice(
+async def test_a_stalled_gateway_does_not_duplicate_a_qos_2_publish(
     mended: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """I5: the client continued its QoS 2 exchange elsewhere, while the stalled gateway has yet to read the packet."""
@@ -107,7 +107,7 @@ async def test_what_a_gateway_finds_in_its_sockets_when_it_goes_on_is_not_publis
     assert await watcher.payloads_until("end") == ["once"]
 
 
-async def test_connecting_while_kafka_stands_still(
+async def test_connects_wait_while_kafka_is_stalled(
     mended: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress
 ) -> None:
     there = await connect(gw1)

@@ -35,7 +35,7 @@ def check_given_once(pair: list[Subscriber], qos: int) -> None:
 
 
 @pytest.mark.parametrize("part", ["gw2", "router", "kafka"])
-async def test_a_part_is_killed_in_the_middle(
+async def test_shared_delivery_survives_a_component_kill(
     stack: Stack, connect: Connecting, gw1: MqttAddress, topic: str, unique: Callable[[str], str], part: str
 ) -> None:
     """There are several groups at either QoS, so that either gateway dispatches some of them."""

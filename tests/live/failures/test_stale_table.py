@@ -24,12 +24,12 @@ def generation(stack: Stack) -> int:
     return RouterLog(stack.kafka, stack.topics).load().generation.number
 
 
-async def test_changes_are_honoured(
+async def test_subscription_changes_hold_across_table_reloads(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, client_id: str
 ) -> None:
-    """A new filter, an UNSUBSCRIBE, another QoS, a session that expires: published to at +0, and by each new table.
+    """A new filter, an UNSUBSCRIBE, a QoS change and a session expiry, checked at once and after each reload.
 
-    Another ACL: tests/live/test_secured.py, which has users.
+    tests/live/test_secured.py covers ACL changes.
     """
     fence = sibling(topic, f"{topic}/fence", PARTITIONS)
     publisher, steady, new, gone, raised, lowered = [await connect(gw) for gw in (gw1, *[gw2] * 5)]

@@ -87,7 +87,7 @@ def here(monkeypatch: pytest.MonkeyPatch) -> str:
     return "hooks_of_a_test"
 
 
-def test_what_hooks_see(spark: SparkSession) -> None:
+def test_hook_input_columns(spark: SparkSession) -> None:
     record = PublishRecord(
         "a/b", b"p", "c1", "gw1", 2, True, 5,
         MessageProperties(60, 1, 1, "text/plain", "answers", b"\x00", (("site", "x"), ("site", "y"))),
@@ -110,7 +110,7 @@ def test_what_hooks_see(spark: SparkSession) -> None:
     assert_df_equality(seen.drop("_record"), expected, ignore_nullable=True)
 
 
-def test_a_filter_and_a_new_topic(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_transformation_filters_and_rewrites_topics(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(
         spark, tmp_path, sql("SELECT lower(topic) AS topic FROM messages WHERE NOT topic LIKE 'DEBUG/%'")
     )
@@ -121,7 +121,7 @@ def test_a_filter_and_a_new_topic(spark: SparkSession, tmp_path: Path) -> None:
     ]
 
 
-def test_what_a_transformation_gives_back(spark: SparkSession, tmp_path: Path) -> None:
+def test_transformation_output_columns(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(
         spark, tmp_path, sql("SELECT upper(topic) AS topic, concat(payload, '!') AS payload FROM messages")
     )
@@ -177,7 +177,9 @@ def test_a_lookup_enriches(
     assert ("user-property:a", b"b") in [tuple(one) for one in found[0].headers]
 
 
-def test_a_function_and_a_payload_that_is_no_number(spark: SparkSession, tmp_path: Path, here: str) -> None:
+def test_a_failed_cast_in_a_function_does_not_fail_the_query(
+    spark: SparkSession, tmp_path: Path, here: str
+) -> None:
     """A cast that fails gives null; it does not end the router (I10)."""
     hooked = hooks(spark, tmp_path, f'[[transformations]]\nfunction = "{here}:to_celsius"\n')
     found = publishes(spark, {"value": b"212"}, {"value": b"hot"}, {"value": b"\xff"}, {"value": b"32"})
@@ -187,7 +189,7 @@ def test_a_function_and_a_payload_that_is_no_number(spark: SparkSession, tmp_pat
     ]
 
 
-def test_probes_and_system_topics_pass_by(spark: SparkSession, tmp_path: Path) -> None:
+def test_probes_and_system_topics_bypass_hooks(spark: SparkSession, tmp_path: Path) -> None:
     text = sql("SELECT 'x' AS topic FROM messages WHERE false") + rule(
         "SELECT 'y' AS topic, payload FROM messages"
     )
@@ -201,7 +203,7 @@ def test_probes_and_system_topics_pass_by(spark: SparkSession, tmp_path: Path) -
     assert [one[:2] for one in told(found[1:])] == [("n2", "$SYS/x")]
 
 
-def test_a_topic_that_hooks_may_not_make(spark: SparkSession, tmp_path: Path) -> None:
+def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) -> None:
     invalid = [b"", b"a/+", b"#", b"$SYS/x", b"null", b"\xff", b"a\0", b"x" * 65_536]
     found = publishes(spark, *({"value": topic} for topic in [*invalid, b"valid"]))
     table = rows.routes(spark, ("#", "n1"), ("$SYS/x", "n1"), ("a", "n1"))
@@ -214,7 +216,7 @@ def test_a_topic_that_hooks_may_not_make(spark: SparkSession, tmp_path: Path) ->
     assert routed_topics(rule(query)) == ["t"] * (len(invalid) + 1) + ["valid"]
 
 
-def test_what_has_become_too_large_is_dropped(spark: SparkSession, tmp_path: Path) -> None:
+def test_oversized_output_is_dropped(spark: SparkSession, tmp_path: Path) -> None:
     """One record that Kafka refuses would end the query (I11)."""
     size = MAX_ROUTED_RECORD_BYTES
     large = f"SELECT topic, CAST(repeat('x', {size}) AS BINARY) AS payload FROM messages"  # noqa: S608
@@ -224,7 +226,7 @@ def test_what_has_become_too_large_is_dropped(spark: SparkSession, tmp_path: Pat
     assert [value for _, _, value in told(found)] == [b"v"]
 
 
-def test_a_rule_makes_one_message_more(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_rule_adds_a_derived_message(spark: SparkSession, tmp_path: Path) -> None:
     """A derived message follows its original on the same path, with its own source partition."""
     hot = (
         "SELECT concat('alarm/', topic) AS topic, get_json_object(CAST(payload AS STRING), '$.t') AS payload "
@@ -250,7 +252,7 @@ def test_a_rule_makes_one_message_more(spark: SparkSession, tmp_path: Path) -> N
     assert {one.key for one in found} == {"2"}
 
 
-def test_a_rule_is_no_input_of_rules(spark: SparkSession, tmp_path: Path) -> None:
+def test_rule_output_does_not_trigger_rules(spark: SparkSession, tmp_path: Path) -> None:
     hooked = hooks(spark, tmp_path, rule("SELECT concat(topic, '/x') AS topic FROM messages"))
     found = told(routed(publishes(spark, {}), rows.routes(spark, ("#", "n1")), hooked))
     assert [one[1] for one in found] == ["t", "t/x"]
@@ -270,7 +272,7 @@ def test_a_rule_into_a_kafka_topic(spark: SparkSession, tmp_path: Path) -> None:
     assert decode_route(found[1].headers) == Route(RULES + RULE_STRIDE + 2, 1, "probet", "r")
 
 
-def test_fresh_routes_of_a_new_topic(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tmp_path: Path) -> None:
     """A rewritten topic keeps the in-band routes that still match; an unchanged one keeps all (I2)."""
     hits = [RouteHit("#", "n1"), RouteHit("a/+", "n2"), RouteHit("+/b", "n3")]
     record = PublishRecord("a/b", b"", routes=hits)
@@ -305,8 +307,8 @@ def test_matching_agrees_with_the_oracle(spark: SparkSession, pairs: list[tuple[
     assert [one["count"] == 1 for one in found] == [matches(f, t) for t, f in pairs]
 
 
-def test_no_hooks_no_trace(spark: SparkSession, tmp_path: Path) -> None:
-    """A router without hooks has the plan that it had; hooks without rules add no explode, no shuffle and no Python."""
+def test_unused_hook_features_add_no_plan_operators(spark: SparkSession, tmp_path: Path) -> None:
+    """Without hooks the plan is unchanged; hooks without rules add no explode, shuffle or Python."""
     found, table = publishes(spark, {}), rows.routes(spark, ("a", "n1"))
 
     def plan(hooked: Hooks | None) -> str:
@@ -321,7 +323,7 @@ def test_no_hooks_no_trace(spark: SparkSession, tmp_path: Path) -> None:
     )
     for operator in ("Generate explode", "BroadcastHashJoin", "Exchange"):
         assert filtered.count(operator) == without.count(operator)
-    assert "user-property" not in filtered  # what no hook asks for is not computed
+    assert "user-property" not in filtered  # unused columns are not computed
     ruled = plan(hooks(spark, tmp_path, rule("SELECT 'x' AS topic FROM messages")))
     assert ruled.count("Generate explode") == without.count("Generate explode") + 1
     assert ruled.count("Scan ExistingRDD") == without.count("Scan ExistingRDD")  # one source, read once

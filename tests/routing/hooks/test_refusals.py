@@ -67,7 +67,7 @@ def _function(name: str) -> str:
         ('[lookups.a]\nformat = "csv"', "key must be a non-empty list of strings"),
     ],
 )
-def test_a_configuration_that_is_wrong(tmp_path: Path, text: str, said: str) -> None:
+def test_an_invalid_configuration_is_rejected(tmp_path: Path, text: str, said: str) -> None:
     file = tmp_path / "hooks.toml"
     file.write_text(text)
     with pytest.raises(HooksError, match=said):
@@ -103,14 +103,14 @@ def test_a_configuration_that_is_wrong(tmp_path: Path, text: str, said: str) -> 
         (_rule("SELECT topic FROM messages").rstrip() + '\nkafka_topic = "p.msg.all"\n', "broker's own"),  # noqa: S608
     ],
 )
-def test_a_hook_that_cannot_be(spark: SparkSession, tmp_path: Path, text: str, said: str) -> None:
+def test_an_invalid_hook_is_rejected(spark: SparkSession, tmp_path: Path, text: str, said: str) -> None:
     file = tmp_path / "hooks.toml"
     file.write_text(text)
     with pytest.raises(HooksError, match=said):
         Hooks.load(spark, file, KafkaTopics("p"))
 
 
-def test_a_lookup_whose_key_tells_no_rows_apart(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_lookup_with_duplicate_keys_is_rejected(spark: SparkSession, tmp_path: Path) -> None:
     (tmp_path / "sites.csv").write_text("d1,a\nd1,b\n")
     (tmp_path / "hooks.toml").write_text(
         f'[lookups.sites]\nformat = "csv"\npath = "{tmp_path}/sites.csv"\nschema = "device string, site string"\n'

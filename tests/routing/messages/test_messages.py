@@ -108,7 +108,7 @@ def test_without_probes(spark: SparkSession) -> None:
 
 
 @pytest.mark.live
-def test_the_data_source_shows_what_the_transform_shows(spark: SparkSession, broker: Broker) -> None:
+def test_the_data_source_matches_the_transform(spark: SparkSession, broker: Broker) -> None:
     for key, value, headers in RECORDS:
         broker.write(key, value, headers, partition=1)
     broker.publish("a/b", b"x")
@@ -131,6 +131,6 @@ def test_the_data_source_shows_what_the_transform_shows(spark: SparkSession, bro
     assert reader.option("start", "latest").load().limit(1).collect() == []
 
 
-def test_the_address_of_kafka_is_asked_for(spark: SparkSession) -> None:
+def test_the_kafka_option_is_required(spark: SparkSession) -> None:
     with pytest.raises(Exception, match="mqtt_messages needs the option 'kafka'"):
         spark.read.format("mqtt_messages").load().collect()

@@ -58,7 +58,7 @@ IN_BAND = {("city/rome", "city/rome", "node", "n2", "in-band", None, None)}
 
 
 @pytest.mark.live
-def test_who_would_have_got_a_message_and_why(replay: Replay, broker: Broker) -> None:
+def test_explain_lists_receivers_and_their_routes(replay: Replay, broker: Broker) -> None:
     records, table = replay.messages(), replay.table()
     assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
     assert who(replay.explain(records, table, in_band=False)) == OSLO | ROME
@@ -72,7 +72,7 @@ def test_who_would_have_got_a_message_and_why(replay: Replay, broker: Broker) ->
 
 
 @pytest.mark.live
-def test_what_if(replay: Replay) -> None:
+def test_what_if_changes_alter_the_receivers(replay: Replay) -> None:
     records = replay.messages()
     changed = replay.table(
         add=replay.spark.createDataFrame([ADDED], "client_id string, filter string, node string, qos int"),
@@ -105,7 +105,7 @@ def request(broker: Broker, into: str, **others: Any) -> ReplayRequest:
 
 
 @pytest.mark.live
-def test_a_replay_into_kafka_topics_goes_on_where_it_was_ended(
+def test_an_interrupted_replay_into_kafka_resumes(
     replay: Replay,
     broker: Broker,
     unique: Callable[[str], str],
@@ -178,7 +178,7 @@ def test_an_archive_is_replayed_in_order(
 @pytest.mark.live
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("replay")
-def test_the_command(broker: Broker, tmp_path: Path) -> None:
+def test_the_command_prints_receivers(broker: Broker, tmp_path: Path) -> None:
     row = tmp_path / "rows"
     row.write_text(json.dumps(ADDED) + "\n\n")
     command = [sys.executable, "-m", "routing.replay", "--kafka", broker.bootstrap]
@@ -214,7 +214,7 @@ def test_the_command(broker: Broker, tmp_path: Path) -> None:
         (["--explain", "-", "--remove", "@/nowhere/at/all"], "No such file"),
     ],
 )
-def test_bad_arguments_are_told(
+def test_invalid_arguments_are_rejected(
     arguments: list[str], sentence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):

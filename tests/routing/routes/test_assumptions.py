@@ -17,7 +17,7 @@ def records(*add: dict[str, Any]) -> list[SubscriptionRecord]:
     return [decode(key.encode(), (value or "").encode()) for key, value in Assumptions.of(add).records]
 
 
-def test_an_assumed_subscription_is_the_record_that_it_would_have_been() -> None:
+def test_assumed_subscriptions_encode_like_real_records() -> None:
     found = records(
         {"client_id": "c", "filter": "a/+", "node": "n1"},
         {"client_id": "c", "filter": "$share/g/a", "node": "n1", "qos": 0, "no_local": None},
@@ -32,7 +32,7 @@ def test_an_assumed_subscription_is_the_record_that_it_would_have_been() -> None
     ]
 
 
-def test_removals_come_first_and_all_find_their_partition() -> None:
+def test_removals_apply_first_and_changes_are_partitioned() -> None:
     given = Assumptions.of(
         [{"client_id": "c", "filter": "a", "node": "n2"}],
         [{"client_id": "c", "filter": "a"}, {"client_id": "d", "filter": "$queue/b/#"}],
@@ -60,12 +60,12 @@ def test_removals_come_first_and_all_find_their_partition() -> None:
         ({"client_id": "c", "filter": "a", "node": "n", "topic": "x"}, "unknown topic"),
     ],
 )
-def test_what_no_client_could_ask_for_is_told(row: dict[str, Any], sentence: str) -> None:
+def test_an_invalid_subscription_is_rejected(row: dict[str, Any], sentence: str) -> None:
     with pytest.raises(ChangeError, match=sentence):
         Assumptions.of([row])
 
 
 @pytest.mark.parametrize("text", ["{", "[1]", '[["c", null]]', '[["c\\u0000a", "{}"]]'])
-def test_a_foreign_option_is_told(text: str) -> None:
+def test_a_malformed_assume_option_is_rejected(text: str) -> None:
     with pytest.raises(ChangeError, match="assume"):
         Assumptions.parse(text)

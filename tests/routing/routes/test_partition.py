@@ -80,7 +80,7 @@ def test_rows_are_distinct_and_the_last_record_of_a_key_wins(broker: Broker, tab
     assert rows(table) == (set(), 8)
 
 
-def test_a_snapshot_spares_the_log(
+def test_a_snapshot_avoids_rereading_the_log(
     broker: Broker, table: RoutePartition, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An unchanged table is not read from Kafka again."""
@@ -133,7 +133,7 @@ class ForgetfulClient:
 
 @pytest.mark.parametrize("end", [0, 2])
 @pytest.mark.parametrize("has_snapshot", [True, False])
-def test_a_table_does_not_shrink_because_kafka_says_that_its_log_is_shorter(
+def test_a_stale_end_offset_does_not_shrink_the_table(
     broker: Broker, table: RoutePartition, end: int, has_snapshot: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for client in ("c1", "c2", "c3"):
@@ -184,7 +184,7 @@ def test_a_directory_that_cannot_be_written_costs_only_time(
     assert rows(nowhere) == ({("a", "n1")}, 1)
 
 
-def test_unreadable_and_foreign_records_are_passed_over(broker: Broker, table: RoutePartition) -> None:
+def test_unreadable_and_foreign_records_are_skipped(broker: Broker, table: RoutePartition) -> None:
     broker.subscribe("c1", "a", "n1")
     broker.subscribe("c2", "a", "n2")
     broker.write_subscription("c2", "a", b"{")  # Compaction would remove the key's earlier record.
@@ -348,7 +348,7 @@ def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, s
     assert rows(table) == rows(again) == ({("a", "n1"), ("a", "n2")}, 154)
 
 
-def test_a_snapshot_is_written_anew_before_tombstones_vanish(broker: Broker, table: RoutePartition) -> None:
+def test_a_snapshot_is_rewritten_before_tombstones_expire(broker: Broker, table: RoutePartition) -> None:
     for number in range(100):
         broker.subscribe(f"c{number}", "a", "n1")
     broker.flush()
@@ -366,6 +366,6 @@ def test_a_snapshot_is_written_anew_before_tombstones_vanish(broker: Broker, tab
     assert rows(table) == ({("a", "n1")}, 101)
 
 
-def test_a_missing_kafka_topic_is_one_clear_sentence(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
+def test_a_missing_kafka_topic_gives_a_clear_error(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     with pytest.raises(RouteTableError, match="sluicemq topics"):
         route_kafka.RouteLog(kafka.bootstrap, unique("none")).partitions()

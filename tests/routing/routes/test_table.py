@@ -1,4 +1,4 @@
-"""Records → changes → state, against contracts.route_table: whole or by parts, the same routes come out."""
+"""Records → changes → state gives the routes of contracts.route_table, at any block size."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_a_client_that_becomes_persistent_and_back(block: int) -> None:
     assert state_of(log, block).num_rows == 0
 
 
-def test_a_node_row_stands_for_the_lesser_one_and_gives_way_again() -> None:
+def test_a_node_route_supersedes_a_qos_0_route_until_removed() -> None:
     device = (encode_key("d", "a"), encode_value(SubscriptionRecord("d", "a", "n", 1, kind="device")))
     other = (encode_key("e", "a"), encode_value(SubscriptionRecord("e", "a", "n", 1, kind="device")))
     plain = (encode_key("p", "a"), encode_value(SubscriptionRecord("p", "a", "n", 1)))
@@ -134,7 +134,7 @@ def test_a_node_row_stands_for_the_lesser_one_and_gives_way_again() -> None:
         ({"kind": "app", "qos": 0, "target": "t"}, [(NODE, "n")]),
     ],
 )
-def test_strange_fields_are_read_as_the_contract_does(
+def test_unusual_fields_are_read_per_the_contract(
     fields: dict[str, object], routes: list[tuple[str, str]]
 ) -> None:
     value = json.dumps({"filter": "a", "node": "n", **fields}).encode()
@@ -142,7 +142,7 @@ def test_strange_fields_are_read_as_the_contract_does(
     assert rows(state) == [("a", *route) for route in routes]
 
 
-def test_a_key_that_is_no_text_is_unreadable() -> None:
+def test_a_non_utf8_key_is_unreadable() -> None:
     value = encode_value(SubscriptionRecord("c", "a", "n", 1, kind="device"))
     changes, unreadable = read_changes({b"\xff\0a": (0, value), b"c\0a": (1, value)})
     assert unreadable == 1

@@ -58,7 +58,7 @@ def write(broker: Broker) -> None:
     broker.flush()
 
 
-def test_the_table_as_of_a_moment(broker: Broker, table: Callable[..., DataFrame]) -> None:
+def test_the_table_as_of_a_past_position(broker: Broker, table: Callable[..., DataFrame]) -> None:
     write(broker)
     # The nodes have no Kafka topics, but a past table may name deleted targets.
     assert routes(table(as_of=at(0))) == set()
@@ -72,7 +72,7 @@ def test_the_table_as_of_a_moment(broker: Broker, table: Callable[..., DataFrame
         table(as_of="2026-01-01").collect()
 
 
-def test_assumptions_are_told_from_what_stands_in_the_log(
+def test_assumed_routes_are_distinguished_from_logged_ones(
     broker: Broker, table: Callable[..., DataFrame]
 ) -> None:
     write(broker)
@@ -90,7 +90,7 @@ def test_assumptions_are_told_from_what_stands_in_the_log(
     assert assume([added], both) == {("node", "n1", None)}
 
 
-def test_subscriptions(broker: Broker, table: Callable[..., DataFrame]) -> None:
+def test_subscriptions_view(broker: Broker, table: Callable[..., DataFrame]) -> None:
     write(broker)
     broker.write_subscription("bad", "a", b"{")
     broker.flush()
@@ -144,7 +144,7 @@ def test_changes_as_a_batch_and_as_a_stream(
     assert drain() == [*told, ("unsubscribed", "c3", None, None, 7)]
 
 
-def test_what_cannot_be_asked_for_is_told(
+def test_unsupported_views_are_rejected(
     spark: SparkSession, broker: Broker, table: Callable[..., DataFrame]
 ) -> None:
     with pytest.raises(Exception, match="no view 'clients'"):
@@ -154,7 +154,7 @@ def test_what_cannot_be_asked_for_is_told(
         stream.writeStream.format("noop").start().awaitTermination(PATIENCE)
 
 
-def test_what_compaction_may_have_removed_is_an_error(
+def test_a_position_affected_by_compaction_is_rejected(
     kafka: LiveKafka, unique: Callable[[str], str], broker: Broker
 ) -> None:
     """Compaction removes c1's first record, which was superseded after the requested position."""

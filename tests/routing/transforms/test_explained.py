@@ -1,4 +1,4 @@
-"""The transforms of replay: in-band routes that no longer count, and who would get a message, and why."""
+"""The replay transforms: dropping in-band routes, and explaining a message's receivers."""
 
 from __future__ import annotations
 

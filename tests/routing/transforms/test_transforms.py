@@ -98,8 +98,8 @@ def test_join_routes(spark: SparkSession) -> None:
 
 
 @pytest.mark.parametrize("is_hit", [False, True])
-def test_routes_are_taken_by_qos(spark: SparkSession, is_hit: bool) -> None:
-    """As the contract has it, whatever a producer wrote for a QoS."""
+def test_routes_are_selected_by_qos(spark: SparkSession, is_hit: bool) -> None:
+    """The join agrees with the contract for any QoS header."""
     kinds = [NODE, NODE0, DEVICE, APP, SHARE, APPSHARE, "other"]
     qos_headers: list[list[tuple[str, bytes | None]]] = [
         [], [("qos", None)], [("qos", b"0")], [("qos", b"1")], [("qos", b"2")],
@@ -127,7 +127,7 @@ def test_routes_are_taken_by_qos(spark: SparkSession, is_hit: bool) -> None:
 
 
 @pytest.mark.parametrize("value", [b"", b"3", b"x", b"-1", b" 1", b"1\n", b"\xff", b"0" * 20 + b"1"])
-def test_a_qos_that_nobody_can_read_counts_as_none(spark: SparkSession, value: bytes) -> None:
+def test_an_unreadable_qos_counts_as_0(spark: SparkSession, value: bytes) -> None:
     with pytest.raises(RecordError):
         decode(b"t", b"", [("qos", value)])
     given = spark.createDataFrame(

@@ -1,6 +1,6 @@
-"""What a Spark that has Delta Lake says of an archive: a process of its own, as the tests' session has none.
+"""Inspects a Delta archive in a separate process, because the tests' Spark session lacks Delta Lake.
 
-`python delta_spark.py KAFKA PREFIX PLACE` prints one JSON object. It adds to the archive.
+`python delta_spark.py KAFKA PREFIX PLACE` prints one JSON object. It appends to the archive.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def vacuum_tasks(spark: SparkSession, place: str) -> int:
 
 
 def main(kafka: str, prefix: str, place: str) -> None:
-    """Ask, and print."""
+    """Run the checks and print their results."""
     spark = SparkSession.builder.config(map=dict(DELTA_SETTINGS)).getOrCreate()
     spark.sparkContext.setLogLevel("OFF")
     seen = received(Replay(spark, kafka, KafkaTopics(prefix), archive=place))

@@ -34,7 +34,7 @@ AT_ONCE = CompactionSettings(settle_seconds=0, grace_seconds=0)
 
 
 def archive_all(spark: SparkSession, publishes: Publishes, place: Path) -> Supervisor:
-    """Archive all that is there by now."""
+    """Archive the log up to its current end."""
     settings = Settings(publishes.bootstrap, str(place), publishes.topics, "available-now")
     supervisor = supervised(spark, settings, lambda: None)
     supervisor.run()
@@ -60,7 +60,9 @@ def commits_of(spark: SparkSession, place: Path) -> tuple[Folder, Commits]:
     return folder, Commits(folder)
 
 
-def test_each_message_once_in_its_hour(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
+def test_each_message_is_archived_once_in_its_hour(
+    spark: SparkSession, publishes: Publishes, tmp_path: Path
+) -> None:
     place = tmp_path / "archive #1"
     for hour in range(3):
         publishes.publish(30, at_ms=FIRST_MS + hour * HOUR_MS)
@@ -83,7 +85,7 @@ def test_each_message_once_in_its_hour(spark: SparkSession, publishes: Publishes
     assert rows(ds.dataset(place, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
-def test_compaction_takes_nothing_from_readers(
+def test_compaction_does_not_affect_readers(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:
     for _ in range(3):
@@ -100,7 +102,7 @@ def test_compaction_takes_nothing_from_readers(
     deleted = commits.clean(grace_seconds=0)
     assert {tmp_path / path for path in deleted} == set(before)
     assert len(files(tmp_path)) == 2
-    # Messages go on coming, late ones too, and what is deleted is forgotten.
+    # More messages arrive, some late, and deleted files leave the commit log.
     publishes.publish(10)
     archive_all(spark, publishes, tmp_path)
     publishes.publish(10)
@@ -112,7 +114,7 @@ def test_compaction_takes_nothing_from_readers(
     assert rows(ds.dataset(tmp_path, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
-def test_an_hour_that_still_gathers_is_left_alone(
+def test_an_unsettled_hour_is_not_compacted(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:
     for _ in range(2):
@@ -125,7 +127,7 @@ def test_an_hour_that_still_gathers_is_left_alone(
     assert compact_hours(spark, folder, commits, late) > 0
 
 
-def test_what_was_not_committed_is_cleaned_away(
+def test_uncommitted_files_are_deleted(
     spark: SparkSession, publishes: Publishes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     publishes.publish(20)
@@ -151,7 +153,7 @@ def test_what_was_not_committed_is_cleaned_away(
     assert rows(ds.dataset(tmp_path, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
-def test_two_who_commit(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_conflicting_commit_is_rejected(spark: SparkSession, tmp_path: Path) -> None:
     _, commits = commits_of(spark, tmp_path)
     first = commits.commit(commits.latest(), commits.announce([]), positions={0: 5})
     with pytest.raises(AlreadyExistsError):
@@ -165,7 +167,7 @@ def test_two_who_commit(spark: SparkSession, tmp_path: Path) -> None:
     assert len(list((tmp_path / "_archive").glob("*.json"))) == 10
 
 
-def test_the_routers_plan_reads_it(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
+def test_the_archive_can_be_routed(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
     publishes.publish(20)
     archive_all(spark, publishes, tmp_path)
     routes = routing_rows.routes(spark, ("t/+", "gw9"))
@@ -176,7 +178,7 @@ def test_the_routers_plan_reads_it(spark: SparkSession, publishes: Publishes, tm
 
 
 def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
-    """Wait until a commit has so much; read as a file, as the job is another process."""
+    """Wait for a commit to reach the target, polling its file because the job is another process."""
     until = time.monotonic() + PATIENCE
     while True:
         numbers = sorted(int(path.stem) for path in (place / "_spark_metadata").glob("[0-9]*.compact"))
@@ -193,7 +195,7 @@ def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
 
 @pytest.mark.timeout(400)
 @pytest.mark.system
-def test_kill_loses_nothing_and_doubles_nothing(
+def test_a_kill_causes_no_loss_or_duplicates(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:
     place = tmp_path / "archive"

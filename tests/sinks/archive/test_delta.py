@@ -36,15 +36,15 @@ PATIENCE = 300.0
 
 
 class Table:
-    """The table by its log, and as another implementation of the format reads it."""
+    """The table, read from its log by an independent Delta implementation."""
 
     def __init__(self, place: Path) -> None:
         self.place = place
 
     def rows(self) -> list[tuple[int, int, bytes]]:
         """Partition, offset, value; in order."""
-        # The log is read by deltalake, the files by Arrow itself: deltalake's own way to hand them to Arrow ends one
-        # process in ten by an abort.
+        # deltalake reads the log and Arrow the files, because deltalake's own Arrow export aborts one
+        # process in ten.
         found: list[tuple[int, int, bytes]] = []
         for uri in DeltaTable(str(self.place)).file_uris():
             table = pq.ParquetFile(unquote(uri)).read(["partition", "offset", "value"])
@@ -56,8 +56,8 @@ class Table:
         return self.operations().count("OPTIMIZE")
 
     def operations(self) -> list[str]:
-        """Of each commit, from the first one on."""
-        # By itself: deltalake sees no history where a folder has a `#` or a blank in its name.
+        """Each commit's operation, oldest first."""
+        # Read directly: deltalake finds no history if the folder name contains `#` or a space.
         return [action["operation"] for action in self._actions("commitInfo")]
 
     def has(self, publishes: Publishes) -> bool:
@@ -88,7 +88,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
 
 @pytest.mark.timeout(1_200)
 @pytest.mark.system
-def test_kill_loses_nothing_and_doubles_nothing(publishes: Publishes, tmp_path: Path) -> None:
+def test_a_kill_causes_no_loss_or_duplicates(publishes: Publishes, tmp_path: Path) -> None:
     place, jars = tmp_path / "archive #1", delta_jars()
     arguments = ["--kafka", publishes.bootstrap, "--topic-prefix", publishes.topics.prefix]
     arguments += ["--archive", str(place), "--format", "delta", "--interval-ms", "10"]
@@ -97,7 +97,7 @@ def test_kill_loses_nothing_and_doubles_nothing(publishes: Publishes, tmp_path: 
     publishes.publish(100)
     with sink_process("sinks.archive.job", arguments, tmp_path, {}, jars) as process:
         wait_until_started(process)
-        for number in range(2):  # several files in an hour, and batches while they are put together
+        for number in range(2):  # several files per hour, and batches during their compaction
             publishes.publish(50, at_ms=FIRST_MS + number * HOUR_MS)
             wait_for(lambda: table.has(publishes))
         wait_for(lambda: table.compactions() > 0)
@@ -138,7 +138,7 @@ def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
     assert found["tasks"] <= 16
 
 
-def test_what_is_missing_is_told(spark: SparkSession, tmp_path: Path) -> None:
+def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) -> None:
     settings = Settings("k:1", str(tmp_path), KafkaTopics(), format=ArchiveFormat.DELTA)
     with pytest.raises(DeltaMissingError, match=r"add io\.delta:delta-spark"):
         supervised(spark, settings, lambda: None).run()

@@ -1,4 +1,4 @@
-"""Folding one partition of a batch, without Spark: chunks, batches run again, a store that is used meanwhile."""
+"""Folding a partition without Spark: chunking, retried batches and concurrent writers."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def held(store: Store, client: str = "c") -> list[int]:
 
 @pytest.mark.parametrize("cut", [1, 2, 3, 1000])
 @pytest.mark.parametrize("changes", [1, 2, 5, 10_000])
-def test_however_it_is_cut(
+def test_the_result_is_independent_of_chunking(
     settings: StoreSettings, store: Store, monkeypatch: pytest.MonkeyPatch, cut: int, changes: int
 ) -> None:
     monkeypatch.setattr(folding, "MAX_CHUNK_CHANGES", changes)
@@ -100,7 +100,7 @@ def test_however_it_is_cut(
     assert store.backlog(PARTITION, "c").received == {3}
 
 
-def test_partitions_one_after_the_other(settings: StoreSettings, store: Store) -> None:
+def test_partitions_are_folded_independently(settings: StoreSettings, store: Store) -> None:
     rows = [{**message(offset), "partition": partition} for partition in (0, 1, 4) for offset in range(5)]
     for cut in (2, 1000):
         answers = list(fold_partitions(arrow(rows, cut), FoldTask(settings, {1: 9} if cut == 2 else {})))
@@ -110,7 +110,7 @@ def test_partitions_one_after_the_other(settings: StoreSettings, store: Store) -
     assert [len(store.backlog(partition, "c").messages) for partition in (0, 1, 4)] == [5, 5, 5]
 
 
-def test_no_records_no_answer(settings: StoreSettings) -> None:
+def test_empty_input_gives_no_outcome(settings: StoreSettings) -> None:
     assert list(fold_partitions(arrow([], 1), FoldTask(settings, {}))) == []
 
 
@@ -124,7 +124,7 @@ def test_a_batch_that_is_run_again_changes_nothing(settings: StoreSettings, stor
 
 
 @pytest.mark.parametrize("known", [2, 5])
-def test_a_store_that_has_fallen_back_is_told(settings: StoreSettings, store: Store, known: int) -> None:
+def test_a_lost_store_position_is_reported(settings: StoreSettings, store: Store, known: int) -> None:
     if known == 5:
         fold(settings, [message(0), message(1)])
     outcome = fold(settings, [message(known)], known=known)
@@ -132,11 +132,11 @@ def test_a_store_that_has_fallen_back_is_told(settings: StoreSettings, store: St
     assert held(store) == ([0, 1] if known == 5 else [])
 
 
-def test_another_sink_that_writes_meanwhile(
+def test_a_concurrent_writer_is_detected(
     settings: StoreSettings, store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Overtaken:
-        """The store, in which somebody else writes first."""
+        """A store in which another writer commits first."""
 
         operations = 0
         partition_position = store.partition_position
@@ -155,7 +155,7 @@ def test_another_sink_that_writes_meanwhile(
     assert held(store) == [1]
 
 
-def test_a_store_that_is_away(settings: StoreSettings, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unavailable_store_is_reported(settings: StoreSettings, monkeypatch: pytest.MonkeyPatch) -> None:
     def away(_settings: StoreSettings) -> Store:
         raise StoreUnavailableError("redis://here", "gone")
 
@@ -176,7 +176,7 @@ def test_large_messages_go_in_several_transactions(
     one = fold(settings, kept[:1]).counters.operations
     assert fold(settings, kept, cut=4).counters.operations > 2 * one
     assert held(store) == list(range(10))
-    # Messages that are acknowledged at once leave room: one transaction.
+    # Messages acknowledged in the same chunk do not count towards its size: one transaction.
     healthy = []
     for offset in range(10, 50, 2):
         healthy += [message(offset, value=b"x" * 300), event(offset + 1, EventKind.ACKED, offset)]

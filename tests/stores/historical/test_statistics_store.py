@@ -30,7 +30,7 @@ def record(at_ms: int, publishes: int, node: str = "gw1") -> HistoricalRecord:
     return HistoricalRecord(node, at_ms, {"publishes": publishes, "durable": 1})
 
 
-def test_points_of_steps(store: StatisticsStore) -> None:
+def test_points_are_aggregated_by_step(store: StatisticsStore) -> None:
     partition = 1
     store.write(partition, None, 6, [record(at, value) for at, value in (
         (900, 3), (1_000, 5), (1_400, 9), (2_100, 10), (4_000, 2), (4_500, 4),
@@ -46,7 +46,7 @@ def test_points_of_steps(store: StatisticsStore) -> None:
         store.points("publishes", 0, 1, 0)
 
 
-def test_nodes_apart_and_each_record_once(store: StatisticsStore) -> None:
+def test_records_are_stored_once_per_node(store: StatisticsStore) -> None:
     store.write(2, None, 2, [record(1_000, 1), record(1_000, 8, "gw2")])
     with pytest.raises(StalePositionError):
         store.write(2, None, 2, [record(1_000, 1)])

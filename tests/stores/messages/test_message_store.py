@@ -56,7 +56,7 @@ def test_each_topic_counts_from_one(store: MessageStore) -> None:
     assert (found.at_ms, found.qos, found.client_id, found.kafka) == (3, 1, "c1", (0, 3))
 
 
-def test_what_is_in_is_not_written_again(store: MessageStore) -> None:
+def test_a_write_from_a_stale_position_is_rejected(store: MessageStore) -> None:
     store.write(0, None, 5, [message(4)])
     for begins in (None, 0, 4):
         with pytest.raises(StalePositionError):
@@ -83,7 +83,7 @@ def test_many_topics_of_a_filter(store: MessageStore) -> None:
     assert offsets(store, "fleet_%/7/#") == [("fleet_%/7/x", 1, b"7")]
 
 
-def test_dollar_topics_are_for_those_who_name_them(store: MessageStore) -> None:
+def test_leading_wildcards_do_not_match_dollar_topics(store: MessageStore) -> None:
     store.write(0, None, 2, [message(0, "$SYS/x"), message(1, "x")])
     assert offsets(store, "#") == [("x", 1, b"1")]
     assert offsets(store, "$SYS/#") == [("$SYS/x", 1, b"0")]
@@ -91,15 +91,15 @@ def test_dollar_topics_are_for_those_who_name_them(store: MessageStore) -> None:
         store.find(MessageRange("a/#/b"))
 
 
-def test_offsets_go_on_after_old_messages_are_deleted(store: MessageStore) -> None:
+def test_offsets_continue_after_old_messages_are_deleted(store: MessageStore) -> None:
     store.write(0, None, 10, [message(offset) for offset in range(10)])
     assert store.drop_older(10) == 10
     store.write(0, 10, 11, [message(10)])
     assert offsets(store, "#") == [("a/b", 11, b"10")]
 
 
-def test_partitions_that_share_topics_are_written_at_once(url: str) -> None:
-    """As after partitions were added to the Kafka topic: a topic goes on in another one."""
+def test_concurrent_partitions_can_write_the_same_topics(url: str) -> None:
+    """After Kafka partitions are added, an MQTT topic can continue in another partition."""
 
     def write(partition: int) -> None:
         with closing(MessageStore(url)) as store:
@@ -110,7 +110,7 @@ def test_partitions_that_share_topics_are_written_at_once(url: str) -> None:
                     try:
                         store.write(partition, begins, first + 10, some)
                         break
-                    except StalePositionError:  # both made a topic; as the sink does, once more
+                    except StalePositionError:  # both created the topic; retry as the sink does
                         assert store.positions([partition])[partition] == begins
                 begins = first + 10
 
@@ -129,6 +129,6 @@ def test_partitions_that_share_topics_are_written_at_once(url: str) -> None:
 
 
 @pytest.mark.parametrize("bad", ["redis://there", "sqlite://", "sqlite:////no/such/folder/x.db", "nonsense"])
-def test_a_url_that_names_no_database(bad: str) -> None:
+def test_an_invalid_url_is_rejected(bad: str) -> None:
     with pytest.raises(StoreUrlError):
         MessageStore(bad)
