@@ -1,4 +1,4 @@
-"""`make conformance` is the test of the page, told to write it."""
+"""`make conformance` runs the page's test with an option that rewrites the page."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes docs/conformance.md: each statement, and the tests that show it or why there is none."""
+"""Writes docs/conformance.md: each statement, and the tests that cover it or why there are none."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Which tests show which statement, by their marks.
+"""Maps statements to tests by their marks.
 
-A test, a class or a case (`pytest.param`) says with `@pytest.mark.mqtt(v3="3.1.0-2", v5="3.1.0-2 4.13.1-1")` what it
-shows.
+A test, a class or a case (`pytest.param`) declares the statements that it covers with
+`@pytest.mark.mqtt(v3="3.1.0-2", v5="3.1.0-2 4.13.1-1")`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ROOT = HERE.parents[1]
 ALL_TESTS = pytest.StashKey[list[pytest.Item]]()
 """The collected tests, before `-m` and `-k` deselect any."""
 Shown = dict[tuple[str, str], list[str]]
-"""For each statement, by edition and id, the tests that show it."""
+"""The tests that cover each statement, by edition and id."""
 
 
 def gather(session: pytest.Session) -> Shown:
@@ -53,7 +53,7 @@ def gather(session: pytest.Session) -> Shown:
 
 
 def _has_all(session: pytest.Session) -> bool:
-    """Whether no argument has named a part, and none has left one out."""
+    """Whether the arguments select the whole suite."""
     options = session.config.option
     left_out = (options.ignore, options.ignore_glob)
     named = session.config.args_source != pytest.Config.ArgsSource.TESTPATHS

@@ -1,6 +1,6 @@
-"""A pytest plugin that writes which test bears which mark `mqtt`, and runs none.
+"""A pytest plugin that writes each test's `mqtt` marks to a file and runs no tests.
 
-It is loaded by its bare name (`-p marks`), so it must never import anything of ours.
+It is loaded by its bare name (`-p marks`), so it must not import project code.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import pytest
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Say where to write."""
+    """Add the option for the output file."""
     parser.addoption("--marks", metavar="FILE")
 
 
@@ -28,7 +28,7 @@ def marks_of(items: Iterable[pytest.Item]) -> Iterator[tuple[str, tuple[Any, ...
     for item in items:
         callspec = getattr(item, "callspec", None)
         for mark in item.iter_markers("mqtt"):
-            # What holds for one case names the case; what holds for all names the test.
+            # A mark on one case names the case; a mark on all cases names the test.
             is_of_case = callspec is not None and mark in callspec.marks
             name = item.nodeid if is_of_case else item.nodeid.partition("[")[0]
             yield name, mark.args, mark.kwargs

@@ -14,7 +14,7 @@ _ID = re.compile(r"\d+\.\d+(\.\d+)?-\d+")
 
 
 class StatementError(Exception):
-    """The list of statements, or a mark, is not as it must be; the message says what to change."""
+    """The statement list or a mark is invalid; the message says what to change."""
 
 
 @dataclass(frozen=True)
@@ -26,15 +26,15 @@ class Statement:
     id: str
     """As in the standard's appendix B, without MQTT- in front."""
     on: str
-    """Whose duty it is: client, server, both."""
+    """Who must comply: client, server or both."""
     says: str
-    """What it wants, in our words."""
+    """The requirement, paraphrased."""
     does_not_apply: str = ""
     """Why there is no test; empty when there must be one."""
 
     @property
     def key(self) -> tuple[str, str]:
-        """What tells it from all others."""
+        """The unique key."""
         return self.edition, self.id
 
 

@@ -19,7 +19,7 @@ def statements() -> list[Statement]:
     return read_statements()
 
 
-def test_the_lists_are_whole(statements: list[Statement]) -> None:
+def test_the_statement_lists_are_complete(statements: list[Statement]) -> None:
     """As many as the standards have, in appendix B."""
     assert [sum(one.edition == edition for one in statements) for edition in ("v3", "v5")] == [141, 251]
 
@@ -40,14 +40,16 @@ def test_no_statement_has_both(statements: list[Statement], shown: Shown) -> Non
     assert not both, "these have a test: take the reason out, or the line in pending.toml"
 
 
-def test_tests_name_statements_that_there_are(statements: list[Statement], shown: Shown) -> None:
+def test_marks_name_only_existing_statements(statements: list[Statement], shown: Shown) -> None:
     known = {one.key for one in statements}
     unknown = {key: tests for key, tests in shown.items() if key not in known}
     assert not unknown
     assert not read_pending().keys() - known
 
 
-def test_the_page_is_fresh(statements: list[Statement], shown: Shown, request: pytest.FixtureRequest) -> None:
+def test_the_page_is_up_to_date(
+    statements: list[Statement], shown: Shown, request: pytest.FixtureRequest
+) -> None:
     page = document(statements, shown, read_pending())
     if request.config.getoption("--write-conformance", default=False):
         PATH.write_text(page)

@@ -12,7 +12,7 @@ STATEMENTS = [
 ]
 
 
-def test_tests_reasons_and_what_is_being_written() -> None:
+def test_the_page_lists_tested_exempt_and_pending_statements() -> None:
     tests = [f"tests/x/test_{name}.py::test[a|b]" for name in "abcd"]
     page = document(STATEMENTS, {("v3", "1.0.0-1"): tests}, {("v5", "1.0.0-1"): "wills"})
     assert "## MQTT 3.1.1\n\n2 statements: 1 shown by tests, 1 that do not apply.\n" in page
@@ -26,7 +26,7 @@ def test_tests_reasons_and_what_is_being_written() -> None:
     assert "| 1.0.0-1 | both | it may be | *being written:* wills |\n" in page
 
 
-def test_each_edition_speaks_of_itself() -> None:
+def test_statement_ids_are_separate_per_edition() -> None:
     """The same id may be another statement in the other edition."""
     page = document(STATEMENTS, {("v5", "1.0.0-1"): ["tests/y.py::test"]}, {})
     assert "| 1.0.0-1 | server | it is so | *being written:* nothing |\n" in page

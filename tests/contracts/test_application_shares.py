@@ -37,7 +37,7 @@ filters = st.lists(levels, min_size=1, max_size=5).map("/".join).filter(bool)
         ("A/b", "A.b"),
     ],
 )  # fmt: skip
-def test_names_that_tell(filter: str, target: str) -> None:
+def test_plain_filters_get_reversible_names(filter: str, target: str) -> None:
     assert share_target(filter) == target
     assert filter_of(target) == filter
 
@@ -45,14 +45,14 @@ def test_names_that_tell(filter: str, target: str) -> None:
 @pytest.mark.parametrize(
     "filter", ["slw", "a/mlw", "/a", "a//b", "a_b", "a.b", "é", "$SYS/x", "x" * 101, "id-" + "a" * 32, "a b"]
 )
-def test_names_that_do_not(filter: str) -> None:
+def test_other_filters_get_hashed_names(filter: str) -> None:
     target = share_target(filter)
     assert re.fullmatch("id-[0-9a-f]{32}", target)
     assert filter_of(target) is None
 
 
 @given(filters, filters)
-def test_names(one: str, other: str) -> None:
+def test_names_are_unique_and_valid_in_kafka(one: str, other: str) -> None:
     target = share_target(one)
     assert re.fullmatch(TARGET_PATTERN, target)
     assert len(target) <= MAX_TARGET
@@ -61,19 +61,21 @@ def test_names(one: str, other: str) -> None:
     assert len(KafkaTopics("p" * 100).application_share(one)) <= 249
 
 
-def test_what_is_no_target_is_nobodys() -> None:
+def test_an_invalid_target_has_no_filter() -> None:
     assert filter_of("a_b") is None
     assert filter_of("") is None
 
 
 @given(*[st.sampled_from(["a", "b-", "share", "id-" + "0" * 32, "a.b", "é"])] * 2, filters, filters)
-def test_consumer_groups(group: str, other_group: str, filter: str, other_filter: str) -> None:
+def test_consumer_group_names_are_unique(
+    group: str, other_group: str, filter: str, other_filter: str
+) -> None:
     one = consumer_group("p", group, share_target(filter))
     other = consumer_group("p", other_group, share_target(other_filter))
     assert (one == other) is ((group, filter) == (other_group, other_filter))
 
 
-def test_sources() -> None:
+def test_source_numbers_are_unique_and_in_their_range() -> None:
     places = [(topic, group, partition) for topic in "xy" for group in ("g", "h") for partition in range(4)]
     sources = {source_of(*place) for place in places}
     assert len(sources) == len(places)
@@ -83,7 +85,7 @@ def test_sources() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 5))))
-def test_marks_are_repeats_of_one_filter(places: list[tuple[int, int]]) -> None:
+def test_marks_agree_with_deduplication_for_one_filter(places: list[tuple[int, int]]) -> None:
     marks, oracle = EntityMarks(), Repeats()
     for place in places:
         assert marks.is_repeat(*place) is oracle.is_repeat(*place, "", "f")
@@ -92,12 +94,12 @@ def test_marks_are_repeats_of_one_filter(places: list[tuple[int, int]]) -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "1", "1:2:3", "1:x"])
-def test_what_are_no_marks(text: str) -> None:
+def test_malformed_marks_are_rejected(text: str) -> None:
     with pytest.raises(RecordError):
         EntityMarks.from_text(text)
 
 
-def test_the_topic() -> None:
+def test_share_topic_name_and_settings() -> None:
     topic = KafkaTopics("p").of_application_share("a/+", 6, {"retention.ms": "1"})
     assert (topic.name, topic.partitions) == ("p.msg.app.shared.a.slw", 6)
     assert topic.config["retention.ms"] == "1"

@@ -9,7 +9,7 @@ from contracts.errors import RecordError
 
 
 @pytest.mark.parametrize("answer", [CommandAnswer("k1", DONE, (1, 0x83)), CommandAnswer("k2", MOVED)])
-def test_an_answer_comes_back(answer: CommandAnswer) -> None:
+def test_an_answer_round_trips(answer: CommandAnswer) -> None:
     assert decode(encode_key(answer), encode_value(answer)) == answer
 
 
@@ -31,6 +31,6 @@ def test_golden_bytes() -> None:
         (b"k", b'{"outcome":"done","reasons":7}'),
     ],
 )
-def test_what_is_no_answer(key: bytes | None, value: bytes | None) -> None:
+def test_malformed_answers_are_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         decode(key, value)

@@ -20,7 +20,7 @@ from contracts.errors import RecordError, TopicError
         ("$delayed/007/$app/x", Delayed(7, "$app/x")),
     ],
 )
-def test_what_it_says(topic: str, parsed: Delayed) -> None:
+def test_delayed_topics_are_parsed(topic: str, parsed: Delayed) -> None:
     assert parse_delayed(topic) == parsed
 
 
@@ -32,7 +32,7 @@ def test_what_it_says(topic: str, parsed: Delayed) -> None:
         "$delayed/5/$delayed/5/a", "$delayed/5/$SYS/x", "$delayed/5/$exclusive/x", "$delayed/5/a/#",
     ],
 )  # fmt: skip
-def test_what_is_invalid(topic: str) -> None:
+def test_invalid_delayed_topics_are_rejected(topic: str) -> None:
     with pytest.raises(TopicError):
         parse_delayed(topic)
 
@@ -54,7 +54,7 @@ def test_golden() -> None:
 
 
 @pytest.mark.parametrize("key", [None, b"", b"a", b"\0id"])
-def test_keys_of_another_form(key: bytes | None) -> None:
+def test_malformed_keys_are_rejected(key: bytes | None) -> None:
     with pytest.raises(RecordError):
         delayed_record.decode_key(key)
 
@@ -62,7 +62,7 @@ def test_keys_of_another_form(key: bytes | None) -> None:
 @pytest.mark.parametrize(
     "headers", [None, [], [("due-at", b"1"), ("qos", b"1")], [("due-at", b"x")], [("due-at", None)]]
 )
-def test_headers_of_another_form(headers: list[tuple[str, bytes | None]] | None) -> None:
+def test_malformed_headers_are_rejected(headers: list[tuple[str, bytes | None]] | None) -> None:
     with pytest.raises(RecordError):
         delayed_record.decode_due(headers)
 
@@ -78,7 +78,7 @@ def test_the_expiry_begins_when_it_is_published() -> None:
 
 
 @pytest.mark.parametrize(("taken_by", "node"), [(b"gw2", b"gw2"), (b"", b"gw1"), (None, b"gw1")])
-def test_what_no_gateway_took_is_its_publishers(taken_by: bytes | None, node: bytes) -> None:
+def test_a_record_without_a_node_gets_the_publishing_node(taken_by: bytes | None, node: bytes) -> None:
     """Some node must be responsible for the order of retained records (coordinator.retained.repairs)."""
     assert delayed_record.published_headers([("node", taken_by), ("due-at", b"9")], 77, "gw1") == [
         ("node", node)

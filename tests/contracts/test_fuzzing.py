@@ -192,7 +192,7 @@ def parameters_of(decode: Callable[..., Any]) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("decode", DECODERS.values(), ids=DECODERS)
-def test_a_decoder_reads_it_or_says_record_error(decode: Callable[..., Any]) -> None:
+def test_a_decoder_succeeds_or_raises_record_error(decode: Callable[..., Any]) -> None:
     parameters = {name: BY_ANNOTATION[kind] for name, kind in parameters_of(decode).items()}
 
     @settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
@@ -235,7 +235,7 @@ def shapes(monster: bytes) -> dict[str, list[tuple[str, bytes]]]:
 @pytest.mark.parametrize("decode", DECODERS.values(), ids=DECODERS)
 @pytest.mark.parametrize("shape", shapes(b""))
 @pytest.mark.parametrize("monster", MONSTERS, ids=lambda monster: repr(monster[:9]))
-def test_no_decoder_chokes_on_a_monster(decode: Callable[..., Any], shape: str, monster: bytes) -> None:
+def test_decoders_survive_pathological_input(decode: Callable[..., Any], shape: str, monster: bytes) -> None:
     arguments: dict[str, Any] = {}
     for name, kind in parameters_of(decode).items():
         if kind == "int":
@@ -253,7 +253,7 @@ def test_no_decoder_chokes_on_a_monster(decode: Callable[..., Any], shape: str, 
 
 
 @pytest.mark.parametrize("half", [b"\\ud800", b"\\uDFFFx", b"\xed\xa0\x80"])
-def test_half_a_surrogate_pair_is_no_text(half: bytes) -> None:
+def test_a_lone_surrogate_is_rejected(half: bytes) -> None:
     """It cannot be converted to UTF-8 or Arrow, so each matching publish would crash a gateway or the router."""
     for decode in (
         lambda: subscription_record.decode(b"c\0#", b'{"filter":"#","node":"%b","qos":1}' % half),

@@ -35,7 +35,7 @@ def test_golden_bytes() -> None:
         (b"n", b"[" * 100_000),
     ],
 )
-def test_other_forms_are_refused(key: bytes | None, value: bytes | None) -> None:
+def test_malformed_records_are_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         historical_record.decode(key, value)
 

@@ -81,7 +81,7 @@ def test_invalid_rules(rules, message):
         OrderingRules.parse(rules)
 
 
-def test_record():
+def test_the_rules_record_round_trips():
     key, value = DEFAULT_RULES.encode()
     assert value == b'{"rules": ["spBv1.0/{group}/+/{node}/#"]}'
     assert OrderingRules.decode(value) == DEFAULT_RULES

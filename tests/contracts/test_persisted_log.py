@@ -110,7 +110,7 @@ CUTS = st.lists(st.integers(0, 40), max_size=5)
 
 
 @given(logs(), CUTS)
-def test_any_cuts_give_what_the_whole_log_gives(log: list[Record], cuts: list[int]) -> None:
+def test_folding_is_independent_of_batch_boundaries(log: list[Record], cuts: list[int]) -> None:
     whole: Backlogs = {client_id: Backlog() for client_id in CLIENTS}
     repeats = Repeats()
     read(log, repeats, whole)
@@ -138,7 +138,7 @@ def test_the_store_and_the_rest_of_the_log_give_a_client_its_backlog(
 
 
 @given(logs(), CUTS, st.integers(0, 40))
-def test_records_that_are_in_already_are_passed_over(log: list[Record], cuts: list[int], again: int) -> None:
+def test_already_stored_records_are_skipped(log: list[Record], cuts: list[int], again: int) -> None:
     store = stored(log, cuts)
     fold = PartitionFold(store.position)
     for record in log[again:]:
@@ -147,7 +147,7 @@ def test_records_that_are_in_already_are_passed_over(log: list[Record], cuts: li
     assert fold.batch().position == store.position
 
 
-def test_what_is_acknowledged_in_its_batch_never_reaches_the_store() -> None:
+def test_a_message_acknowledged_in_its_batch_is_never_stored() -> None:
     fold = PartitionFold(None)
     for record in (message(0), message(1, source=(0, 1)), Event(2, "a", EventKind.ACKED, (0, 1))):
         fold.take(record)
@@ -155,7 +155,7 @@ def test_what_is_acknowledged_in_its_batch_never_reaches_the_store() -> None:
     assert fold.batch().position.next_offset == 3
 
 
-def test_a_replay_is_told_by_source_offset_and_client() -> None:
+def test_a_replay_is_detected_by_source_offset_and_client() -> None:
     fold = PartitionFold(None)
     for offset, (source, client_id, filter) in enumerate(
         [
@@ -174,7 +174,7 @@ def test_a_replay_is_told_by_source_offset_and_client() -> None:
     assert fold.repeated == 5
 
 
-def test_what_comes_by_a_group_is_a_message_of_its_own() -> None:
+def test_a_shared_delivery_is_not_a_duplicate() -> None:
     fold = PartitionFold(None)
     for offset, filter in enumerate(["f", GROUP, "g", GROUP, "$share/h/f"]):
         fold.take(message(offset, "a", (0, 7), filter))
@@ -219,7 +219,7 @@ def test_gaps_move_the_position_but_never_back() -> None:
     assert not fold.batch().clients
 
 
-def test_what_each_client_knows_together_is_what_was_seen() -> None:
+def test_per_client_deduplication_states_merge_into_the_whole() -> None:
     whole, together = Repeats(), Repeats()
     for source, offset, client_id in [(0, 7, "a"), (0, 7, "b"), (1, 4, "b"), (2, 1, "c")]:
         whole.is_repeat(source, offset, client_id, "f")
@@ -239,7 +239,7 @@ def test_a_higher_mark_replaces_what_was_seen_at_a_lower() -> None:
     assert low.to_json() == high.to_json()
 
 
-def test_repeats_split_and_join() -> None:
+def test_deduplication_state_splits_and_joins() -> None:
     repeats = Repeats()
     for source, client_id, filter in [(0, 'q"', "f"), (0, "é", "f"), (3, "é", "$share/é/g"), (3, "é", "a")]:
         repeats.is_repeat(source, 7, client_id, filter)
@@ -248,7 +248,7 @@ def test_repeats_split_and_join() -> None:
     assert join_repeats(*split_repeats(text)) == text == Repeats.from_json(text).to_json()
 
 
-def test_an_earlier_version_named_every_filter() -> None:
+def test_legacy_deduplication_state_with_all_filters_is_read() -> None:
     repeats = Repeats.from_json('{"marks":{"0":7},"seen":{"a":{"0":["f","g/#"]},"b":{"0":["$share/g/f"]}}}')
     assert repeats.is_repeat(0, 7, "a", "h")
     assert repeats.is_repeat(0, 7, "b", "$share/g/f")
@@ -258,7 +258,7 @@ def test_an_earlier_version_named_every_filter() -> None:
 @pytest.mark.parametrize(
     "text", ["", "[]", "{}", '{"marks":{"a":1},"seen":{}}', '{"marks":{},"seen":{"a":{"0":["f"]}}}']
 )
-def test_a_broken_state_of_repeats_is_refused(text: str) -> None:
+def test_malformed_deduplication_state_is_rejected(text: str) -> None:
     with pytest.raises(RecordError):
         Repeats.from_json(text)
 

@@ -1,4 +1,4 @@
-"""The persisted log's records: golden bytes, what is refused, and that no publisher can forge an event."""
+"""Persisted log records: golden bytes, malformed records, and that no publisher can forge an event."""
 
 import pytest
 from hypothesis import given
@@ -58,7 +58,7 @@ def test_a_publish_with_an_event_header_stays_a_message() -> None:
         (b"c", b"x", [("client-id", b""), ("filter", b"f")]),
     ],
 )
-def test_what_is_neither_is_refused(
+def test_malformed_records_are_rejected(
     key: bytes | None, value: bytes | None, headers: list[tuple[str, bytes | None]] | None
 ) -> None:
     with pytest.raises(RecordError):

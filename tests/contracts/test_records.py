@@ -1,4 +1,4 @@
-"""Each record's golden bytes, and that reading undoes writing."""
+"""Golden bytes and round trips of each record."""
 
 import re
 
@@ -94,7 +94,7 @@ def test_a_record_without_headers_is_a_message() -> None:
 
 
 @given(RECORDS)
-def test_publish_reads_what_it_wrote(record: PublishRecord) -> None:
+def test_publish_round_trips(record: PublishRecord) -> None:
     headers = publish_record.encode_headers(record)
     assert publish_record.decode(record.topic.encode(), record.payload, headers) == record
 
@@ -110,7 +110,7 @@ def test_publish_refuses_a_bad_header(header: tuple[str, bytes]) -> None:
         publish_record.decode(b"t", b"", [header])
 
 
-def test_publish_refuses_a_key_that_is_no_text() -> None:
+def test_publish_rejects_a_key_that_is_not_text() -> None:
     with pytest.raises(RecordError, match="key"):
         publish_record.decode(b"\xff", b"", [])
 
@@ -134,7 +134,7 @@ def test_subscription_golden() -> None:
 
 
 @given(SUBSCRIPTIONS)
-def test_subscription_reads_what_it_wrote(record: SubscriptionRecord) -> None:
+def test_subscription_round_trips(record: SubscriptionRecord) -> None:
     key = subscription_record.encode_key(record.client_id, record.subscribed_filter)
     assert subscription_record.decode_key(key) == (record.client_id, record.subscribed_filter)
     assert subscription_record.decode(key, subscription_record.encode_value(record)) == record
@@ -146,7 +146,7 @@ def test_subscription_reads_what_it_wrote(record: SubscriptionRecord) -> None:
      (b"c\0f", b'{"filter":"f"}'), (b"c\0f", b'{"filter":"f","node":"n","qos":"x"}'), (b"c\0f", b"\xff"),
      (b"c\0f", b'{"filter":"f","node":"n","qos":1e999}'), (b"c\0f", b"[" * 100_000)],
 )  # fmt: skip
-def test_subscription_refuses(key: bytes | None, value: bytes) -> None:
+def test_malformed_subscription_records_are_rejected(key: bytes | None, value: bytes) -> None:
     with pytest.raises(RecordError):
         subscription_record.decode(key, value)
 
@@ -168,7 +168,7 @@ def test_routed_golden() -> None:
      [("topic", b"a"), ("id", b"1:x"), ("filter", b"a")], [("topic", b"\xff"), ("id", b"1:2"), ("filter", b"a")],
      [("id", b"1:2"), ("topic", b"a"), ("filter", b"a")], [("topic", b"a"), ("id", None), ("filter", b"a")]],
 )  # fmt: skip
-def test_routed_refuses(headers: Headers | None) -> None:
+def test_malformed_routed_records_are_rejected(headers: Headers | None) -> None:
     with pytest.raises(RecordError):
         routed_record.decode_route(headers)
 
@@ -234,7 +234,7 @@ def test_kafka_topic_settings() -> None:
     assert hour == {"3600000"}
 
 
-def test_the_longest_names_are_names() -> None:
+def test_the_longest_topic_names_are_valid() -> None:
     topics = KafkaTopics("p" * 100)
     longest = [*topics.shared(), *topics.of_edge("n" * 100), topics.of_application("a" * 100)]
     assert all(len(topic.name) <= 249 for topic in longest)
@@ -268,7 +268,7 @@ def test_topic_properties(text: str, properties: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "a:", ":1", "a b:1", "a:1;b"])
-def test_what_is_no_topic_property(text: str) -> None:
+def test_invalid_topic_properties_are_rejected(text: str) -> None:
     with pytest.raises(ContractError, match="name:value"):
         parse_topic_properties(text)
 

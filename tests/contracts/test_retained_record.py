@@ -55,25 +55,25 @@ def test_a_tombstone_is_a_deletion() -> None:
         [("id", b"1:2"), ("subscriptions-read", b"1")],
     ],
 )
-def test_what_is_no_retained_record(headers: list[tuple[str, bytes | None]] | None) -> None:
+def test_malformed_retained_records_are_rejected(headers: list[tuple[str, bytes | None]] | None) -> None:
     with pytest.raises(RecordError):
         retained_record.decode(b"t", b"", headers)
 
 
 @pytest.mark.parametrize("key", [None, b"", b"a/+", b"#", b"a\0b", b"\xff", b"x" * 65_536])
-def test_a_key_that_is_no_topic(key: bytes | None) -> None:
+def test_a_key_that_is_not_a_topic_is_rejected(key: bytes | None) -> None:
     with pytest.raises(RecordError):
         retained_record.decode(key, b"", retained_record.encode_headers(RECORD))
 
 
 @given(st.lists(st.integers(0, 1 << 60), max_size=4), st.integers(0, 1000), st.integers(0, 1 << 60))
-def test_what_is_written_is_read(read: list[int], partition: int, offset: int) -> None:
+def test_retained_records_round_trip(read: list[int], partition: int, offset: int) -> None:
     record = RetainedRecord(RECORD.record, partition, offset, tuple(read))
     assert retained_record.decode(b"a/b", b"21.5", retained_record.encode_headers(record)) == record
 
 
 @pytest.mark.parametrize("is_new", [True, False])
-def test_a_copy_is_a_message_of_the_persisted_log_and_no_repeat(is_new: bool) -> None:
+def test_a_copy_is_a_persisted_message_and_never_a_duplicate(is_new: bool) -> None:
     headers = retained_record.encode_copy_headers(RECORD, "a/+", is_new=is_new)
     assert headers == [
         *PUBLISHED,

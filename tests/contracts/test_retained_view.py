@@ -31,7 +31,7 @@ OFFSETS = st.lists(
 
 
 @given(OFFSETS, st.randoms())
-def test_the_highest_place_counts_in_whatever_order(
+def test_the_highest_offset_wins_in_any_order(
     places: list[tuple[str, int, bool]], chance: random.Random
 ) -> None:
     records = {(topic, offset): retained(topic, offset, b"x" * is_set) for topic, offset, is_set in places}
@@ -51,7 +51,7 @@ def test_the_highest_place_counts_in_whatever_order(
         assert held(view, topic) == (None if records[topic, offset].is_deletion else offset)
 
 
-def test_deletions_that_are_remembered_are_bounded() -> None:
+def test_remembered_deletions_are_bounded() -> None:
     view = RetainedView()
     for number in range(view_module._DELETIONS + 1):
         view.take(retained(f"t/{number}", 5, b""), 0)
@@ -60,7 +60,7 @@ def test_deletions_that_are_remembered_are_bounded() -> None:
     assert view.winner("t/2") == retained("t/2", 5, b"")
 
 
-def test_another_partition_is_another_numbering() -> None:
+def test_offsets_of_different_partitions_are_not_compared() -> None:
     """After `tbmq.msg.all` gains partitions, the later record in the log wins."""
     view = RetainedView()
     view.take(retained("t", 100), 0)
@@ -69,7 +69,7 @@ def test_another_partition_is_another_numbering() -> None:
     assert held(view, "t") == 3
 
 
-def test_what_expires_is_gone_and_its_tombstone_is_known() -> None:  # M20
+def test_an_expired_message_is_removed_and_its_tombstone_is_known() -> None:  # M20
     view = RetainedView()
     view.take(retained("t", 1, expiry=20, published_at_ms=1_000), 2_000)
     view.take(retained("stays", 2), 2_000)
@@ -83,7 +83,7 @@ def test_what_expires_is_gone_and_its_tombstone_is_known() -> None:  # M20
     assert len(view) == 1
 
 
-def test_a_tombstone_of_another_gateway_ends_what_has_not_expired_here_yet() -> None:
+def test_another_gateways_tombstone_removes_an_unexpired_message() -> None:
     view = RetainedView()
     record = retained("t", 1, expiry=20)
     view.take(record, 0)
@@ -100,7 +100,7 @@ def test_a_newer_message_does_not_expire_with_the_one_before() -> None:
     assert held(view, "t") == 2
 
 
-def test_a_clock_that_goes_before_does_not_prolong_a_life() -> None:
+def test_a_fast_publisher_clock_does_not_extend_the_expiry() -> None:
     view = RetainedView()
     view.take(retained("t", 1, expiry=20, published_at_ms=900_000), 1_000)
     assert view.next_expiry_ms() == 21_000

@@ -76,12 +76,12 @@ ANSWERS: list[SessionAnswer] = [
 
 
 @pytest.mark.parametrize("event", EVENTS)
-def test_an_event_comes_back(event: SessionEvent) -> None:
+def test_an_event_round_trips(event: SessionEvent) -> None:
     assert decode_event(encode(event), headers_of(event)) == event
 
 
 @pytest.mark.parametrize("answer", ANSWERS)
-def test_an_answer_comes_back(answer: SessionAnswer) -> None:
+def test_an_answer_round_trips(answer: SessionAnswer) -> None:
     assert decode_answer(encode(answer)) == answer
 
 
@@ -93,7 +93,7 @@ def test_an_answer_comes_back(answer: SessionAnswer) -> None:
         DisconnectWanted("id", "c1", reason_code=ADMINISTRATIVE_ACTION),
     ],
 )
-def test_a_disconnect_comes_back(wanted: DisconnectWanted) -> None:
+def test_a_disconnect_round_trips(wanted: DisconnectWanted) -> None:
     assert decode_disconnect(encode_disconnect(wanted)) == wanted
 
 
@@ -111,7 +111,7 @@ def test_golden_bytes() -> None:
     )
 
 
-def test_unknown_fields_are_passed_over() -> None:
+def test_unknown_fields_are_ignored() -> None:
     assert decode_event(encode(CONNECT)[:-1] + b',"later":{"x":[1]}}') == CONNECT
 
 
@@ -137,6 +137,6 @@ def test_unknown_fields_are_passed_over() -> None:
         b'{"type":"command","command":"k","action":"change","subscriptions":[{"filter":"a","qos":3}]}',
     ],
 )
-def test_what_is_no_event(value: bytes | None) -> None:
+def test_malformed_events_are_rejected(value: bytes | None) -> None:
     with pytest.raises(RecordError):
         decode_event(value)

@@ -35,7 +35,7 @@ ADMINISTERED = SessionRecord(
 PENDING = ConnectRequested("gw2", "b2", "c2", True, 0, 4, "DEVICE", 9)
 
 
-def test_keys() -> None:
+def test_keys_are_encoded_and_decoded() -> None:
     assert session_key("ü") == "ü".encode()
     assert subscription_key("id", "a/#") == b"id\0a/#"
     assert exchange_key("id", 12) == b"id\0\0q2:12"
@@ -63,7 +63,7 @@ def test_keys() -> None:
         b"\xff",
     ],
 )
-def test_what_is_no_key(key: bytes | None) -> None:
+def test_malformed_keys_are_rejected(key: bytes | None) -> None:
     with pytest.raises(RecordError):
         decode_key(key)
 
@@ -81,7 +81,7 @@ def test_what_is_no_key(key: bytes | None) -> None:
         (b"id\0\0will:c1", KeptWill("c1", Will("t", b"gone", (("qos", b"2"),), 60), 1_000, 7)),
     ],
 )
-def test_a_record_comes_back(key: bytes, record: SessionRecord | Kept) -> None:
+def test_a_record_round_trips(key: bytes, record: SessionRecord | Kept) -> None:
     assert decode(key, encode(record), headers_of(record)) == record
 
 
@@ -95,7 +95,7 @@ def test_golden_bytes() -> None:
 @pytest.mark.parametrize(
     "value", [b"", b"[]", b"{}", b'{"filter":"a"}', encode(SESSION).replace(b"60", b"6.5")]
 )
-def test_what_is_no_session(value: bytes) -> None:
+def test_malformed_session_records_are_rejected(value: bytes) -> None:
     with pytest.raises(RecordError):
         decode(b"id", value)
 

@@ -39,7 +39,7 @@ def chosen(strategy: Strategy, candidates: list[Member], origins: list[Origin] =
 
 @pytest.mark.parametrize("name", StrategyName)
 @given(NAMES, st.builds(Origin, st.text(), st.text(), st.text()))
-def test_somebody_who_is_there_is_chosen(name: StrategyName, names: list[str], origin: Origin) -> None:
+def test_the_chosen_member_is_a_candidate(name: StrategyName, names: list[str], origin: Origin) -> None:
     candidates = members(*names)
     strategy = made(name)
     assert all(strategy.choose(origin, candidates[n:]) in candidates[n:] for n in range(len(names)))
@@ -47,7 +47,7 @@ def test_somebody_who_is_there_is_chosen(name: StrategyName, names: list[str], o
 
 @pytest.mark.parametrize("name", [name for name in StrategyName if name is not StrategyName.STICKY])
 @pytest.mark.parametrize("count", [2, 3, 5])
-def test_nobody_gets_far_more_than_others(name: StrategyName, count: int) -> None:
+def test_messages_are_spread_evenly(name: StrategyName, count: int) -> None:
     """Over many publishers and topics. The bounds allow more than five standard deviations."""
     got = Counter(chosen(made(name), members(*(f"member-{n}" for n in range(count)))))
     fair = len(ORIGINS) / count
@@ -56,13 +56,13 @@ def test_nobody_gets_far_more_than_others(name: StrategyName, count: int) -> Non
 
 
 @given(st.lists(st.integers(1, 9), min_size=1, max_size=6), st.integers(1, 4))
-def test_turns_go_on(rounds: list[int], count: int) -> None:
+def test_round_robin_continues_across_batches(rounds: list[int], count: int) -> None:
     strategy, candidates = made(StrategyName.ROUND_ROBIN), members(*map(str, range(count)))
     got = [name for size in rounds for name in chosen(strategy, candidates, ORIGINS[:size])]
     assert got == [str(number % count) for number in range(sum(rounds))]
 
 
-def test_turns_pass_over_members_that_come_and_go() -> None:
+def test_round_robin_copes_with_membership_changes() -> None:
     strategy = made(StrategyName.ROUND_ROBIN)
 
     def next_of(*names: str) -> str:
@@ -74,7 +74,9 @@ def test_turns_pass_over_members_that_come_and_go() -> None:
 
 @pytest.mark.parametrize("name", [StrategyName.HASH_CLIENTID, StrategyName.HASH_TOPIC])
 @given(NAMES.filter(lambda names: len(names) > 1), st.randoms())
-def test_a_hash_moves_only_what_a_member_leaves(name: StrategyName, names: list[str], random: object) -> None:
+def test_hashing_moves_only_the_keys_of_a_departed_member(
+    name: StrategyName, names: list[str], random: object
+) -> None:
     """The choice is independent of the member order, and is restored when the member returns."""
     origins, candidates = ORIGINS[:60], members(*names)
     before = chosen(made(name), candidates, origins)
@@ -85,7 +87,7 @@ def test_a_hash_moves_only_what_a_member_leaves(name: StrategyName, names: list[
         assert now == was if was != gone else now != gone
 
 
-def test_a_hash_is_of_its_key_alone() -> None:
+def test_a_hash_depends_only_on_its_key() -> None:
     candidates = members(*"abcdefgh")
     by_client, by_topic = made(StrategyName.HASH_CLIENTID), made(StrategyName.HASH_TOPIC)
     same_client = [Origin("c", f"t/{n}", "gw0") for n in range(50)]
@@ -99,7 +101,7 @@ def test_a_hash_is_of_its_key_alone() -> None:
 
 
 @given(st.lists(st.sets(st.sampled_from("abcd"), min_size=1), min_size=1))
-def test_sticky_stays_while_it_can(there: list[set[str]]) -> None:
+def test_sticky_keeps_its_member_while_available(there: list[set[str]]) -> None:
     strategy = made(StrategyName.STICKY)
     got = [strategy.choose(UNKNOWN, members(*sorted(names))).client_id for names in there]
     for (before, now), names in zip(pairwise(got), there[1:], strict=True):
@@ -118,7 +120,7 @@ def test_local_prefers_the_gateway_of_the_publisher() -> None:
     assert got("gw3") == got("") == {"a", "b", "c"}
 
 
-def test_each_group_has_its_own() -> None:
+def test_each_group_has_its_own_strategy() -> None:
     strategies = Strategies(
         StrategyName.RANDOM, parse_strategies("a=sticky; a=b = local;;$queue=hash_topic;")
     )
@@ -144,12 +146,12 @@ def test_each_group_has_its_own() -> None:
         ("a=random;b=random;a=sticky", "'a' has two strategies"),
     ],
 )
-def test_settings_that_say_nothing(text: str, error: str) -> None:
+def test_invalid_strategy_settings_are_rejected(text: str, error: str) -> None:
     with pytest.raises(ValidationError, match=error):
         GatewayConfig(node="gw1", kafka="nowhere", share_strategies=text)
 
 
-def test_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_strategies_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     assert GatewayConfig(node="gw1", kafka="nowhere").strategies == Strategies()
     monkeypatch.setenv("SLUICEMQ_SHARE_STRATEGY", "local")
     monkeypatch.setenv("SLUICEMQ_SHARE_STRATEGIES", "a=sticky")

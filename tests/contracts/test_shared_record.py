@@ -25,7 +25,7 @@ PUBLISHED: list[tuple[str, bytes | None]] = [("client-id", b"c"), ("qos", b"1")]
 ROUTED: list[tuple[str, bytes | None]] = [("topic", b"a"), ("id", b"3:12"), ("filter", b"$share/g/a")]
 
 
-def test_what_a_dispatcher_writes_is_golden() -> None:
+def test_dispatcher_records_golden() -> None:
     written = encode_headers([*PUBLISHED, *ROUTED], 2, 41)
     assert written == [*PUBLISHED, ("topic", b"a"), ("id", b"1000002:41"), ("filter", b"$share/g/a")]
     route = decode_route(written)
@@ -63,7 +63,7 @@ def test_state_golden() -> None:
 
 
 @pytest.mark.parametrize("value", [b"", b"{}", b"[]", b'{"next":1,"sequence":"x","repeats":{}}', b"7"])
-def test_what_is_no_state(value: bytes) -> None:
+def test_malformed_state_is_rejected(value: bytes) -> None:
     with pytest.raises(RecordError):
         decode_state(value)
 

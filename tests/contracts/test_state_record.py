@@ -67,11 +67,11 @@ def test_golden_bytes() -> None:
 
 
 @pytest.mark.parametrize("state", [replace(state, failing=FAILING) for state in (GATEWAY, ROUTER, SINK)])
-def test_there_and_back(state: GatewayState | RouterState) -> None:
+def test_state_records_round_trip(state: GatewayState | RouterState) -> None:
     assert state_record.decode(*state_record.encode(state)) == state
 
 
-def test_what_newer_writers_add_is_passed_over_and_what_older_ones_leave_out_has_its_default() -> None:
+def test_unknown_fields_are_ignored_and_missing_fields_get_defaults() -> None:
     needed = {"node": "gw1", "at_ms": 1, "interval_s": 5, "boot": "b", "started_at_ms": 1, "news": [1]}
     assert state_record.decode(b"gateway/gw1", json.dumps(needed).encode()) == GatewayState(
         "gw1", 1, 5.0, "b", 1
@@ -106,19 +106,19 @@ def test_what_newer_writers_add_is_passed_over_and_what_older_ones_leave_out_has
         ),
     ],
 )  # fmt: skip
-def test_other_forms_are_refused(key: bytes | None, value: bytes | None) -> None:
+def test_malformed_records_are_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         state_record.decode(key, value)
 
 
 @given(st.binary(max_size=200))
-def test_no_bytes_break_the_reader(value: bytes) -> None:
+def test_arbitrary_bytes_do_not_crash_the_decoder(value: bytes) -> None:
     for key in (b"router", b"gateway/gw1", value):
         with pytest.raises(RecordError):
             state_record.decode(key, value)
 
 
-def test_silence_begins_after_some_intervals() -> None:
+def test_a_node_is_unresponsive_after_missed_intervals() -> None:
     assert silent_after(GATEWAY) == 18.0
     assert silent_after(replace(ROUTER, interval_s=60.0)) == 183.0
 

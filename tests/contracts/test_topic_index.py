@@ -40,7 +40,7 @@ def change(index: TopicIndex[str], held: set[str], steps: list[tuple[bool, str]]
 
 
 @given(STEPS, st.lists(FILTERS, min_size=1, max_size=5))
-def test_as_the_oracle_says(steps: list[tuple[bool, str]], filters: list[str]) -> None:
+def test_the_index_agrees_with_the_oracle(steps: list[tuple[bool, str]], filters: list[str]) -> None:
     index: TopicIndex[str] = TopicIndex()
     held: set[str] = set()
     change(index, held, steps)
@@ -57,7 +57,7 @@ def test_as_the_oracle_says(steps: list[tuple[bool, str]], filters: list[str]) -
 
 
 @given(STEPS, FILTERS, st.integers(0, 30), STEPS)
-def test_changed_while_it_is_read(
+def test_the_index_may_change_during_a_search(
     before: list[tuple[bool, str]], filter: str, first: int, meanwhile: list[tuple[bool, str]]
 ) -> None:
     index: TopicIndex[str] = TopicIndex()
@@ -76,7 +76,7 @@ def test_changed_while_it_is_read(
     assert {topic for topic in stays if matches(filter, topic)} <= {*read, *rest}
 
 
-def test_what_changes_while_it_is_read() -> None:
+def test_a_search_yields_unchanged_topics_and_skips_removed_ones() -> None:
     index: TopicIndex[int] = TopicIndex()
     for number in range(2_000):
         index.put(f"a/{number}", number)
@@ -93,7 +93,7 @@ def test_what_changes_while_it_is_read() -> None:
     assert all(number % 2 == 0 for number in rest - {-1})
 
 
-def test_many_topics_come_with_pauses() -> None:
+def test_a_large_search_yields_pauses() -> None:
     index: TopicIndex[int] = TopicIndex()
     for number in range(10_000):
         index.put(f"a/{number}/b", number)
@@ -124,7 +124,7 @@ def test_deep_topics_are_compared_a_few_at_a_time() -> None:
     assert [value for value in values if value is not None] == [7]
 
 
-def test_as_many_levels_as_a_topic_may_have() -> None:  # M09
+def test_topics_of_maximum_depth_are_indexed() -> None:  # M09
     index: TopicIndex[str] = TopicIndex()
     topic = "/" * 65_535
     index.put(topic, "deep")

@@ -78,7 +78,7 @@ def test_refuses_a_filter(filter: str) -> None:
         validate_filter(filter)
 
 
-def test_takes_a_share_apart() -> None:
+def test_parses_a_shared_filter() -> None:
     assert parse_share("$share/group/a/+/b") == ShareFilter("group", "a/+/b")
     assert parse_share("$share/group//") == ShareFilter("group", "/")
     assert parse_share("$shared/group/a") is None
@@ -144,7 +144,7 @@ def test_shape_text(filter: str, text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "1", "x::#", "1:0:+", "1:a:", "1:0:#:"])
-def test_refuses_what_is_no_shape(text: str) -> None:
+def test_rejects_an_invalid_shape(text: str) -> None:
     with pytest.raises(TopicError, match="not a shape"):
         Shape.parse(text)
 

@@ -39,7 +39,7 @@ def test_golden_bytes() -> None:
         (b"t", b"[" * 100_000),
     ],
 )
-def test_other_switches_are_refused(key: bytes | None, value: bytes | None) -> None:
+def test_malformed_switches_are_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(RecordError):
         trace_record.decode_switch(key, value)
 
@@ -48,12 +48,12 @@ def test_other_switches_are_refused(key: bytes | None, value: bytes | None) -> N
     "value",
     [None, b"", b"[]", b'{"step":"x"}', b'{"step":1,"node":"n","at_ms":1,"traces":[]}', b"[" * 100_000],
 )
-def test_other_steps_are_refused(value: bytes | None) -> None:
+def test_malformed_steps_are_rejected(value: bytes | None) -> None:
     with pytest.raises(RecordError):
         trace_record.decode_step(value)
 
 
-def test_what_it_wants() -> None:
+def test_a_switch_selects_by_client_or_topic() -> None:
     both = TraceSwitch("t", "c1", "a/+", 1)
     assert both.wants("c1", "x")
     assert both.wants("c2", "a/b")

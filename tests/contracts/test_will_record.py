@@ -37,14 +37,14 @@ def test_golden_bytes() -> None:
     ]
 
 
-def test_a_will_is_no_part_of_the_json() -> None:
+def test_a_will_is_not_part_of_the_json() -> None:
     connect = ConnectRequested("gw1", "b1", "c1", True, 0, 5, "DEVICE", 7)
     assert encode(replace(connect, will=WILL)) == encode(connect)
     assert headers_of(connect) == []
     assert encode_record(KeptWill("c1", WILL, 9)) == b'{"connection":"c1","due_at_ms":9}'
 
 
-def test_it_is_published_as_it_was_given_and_its_expiry_begins_to_run() -> None:
+def test_a_will_is_published_unchanged_and_its_expiry_starts_then() -> None:
     record = publish_record.decode(WILL.topic.encode(), WILL.payload, WILL.published("c1", 1_000))
     assert record == replace(MESSAGE, properties=replace(PROPERTIES, published_at_ms=1_000))
     assert WILL.published("c1", 1_000)[-1] == ("will", b"c1")
@@ -66,6 +66,6 @@ def test_records_without_a_will() -> None:
         [("will-topic", b"\xff"), ("will-delay", b"0"), ("will-payload", b"")],
     ],
 )
-def test_what_is_no_will(headers: list[tuple[str, bytes | None]]) -> None:
+def test_malformed_wills_are_rejected(headers: list[tuple[str, bytes | None]]) -> None:
     with pytest.raises(RecordError):
         decode(headers)

@@ -1,4 +1,4 @@
-"""A barrier while Kafka does not answer; how it holds and releases is tried on a real one: test_subscription_log.py."""
+"""A barrier while Kafka is unresponsive; coordinator/subscriptions/test_tail.py uses a real broker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from confluent_kafka import KafkaError, KafkaException
 from kafkaio.barrier import LogBarrier
 
 
-async def test_a_kafka_that_does_not_answer_is_said_once(
+async def test_unresponsive_kafka_is_logged_once(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     answers: list[int | None] = [

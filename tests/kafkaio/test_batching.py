@@ -1,4 +1,4 @@
-"""Batcher before an append; what happens when is told by the loop's timers, which the test fires by itself."""
+"""Batching before an append, with timers that the test fires."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kafkaio.batching import Batcher
 
 
 class Timers:
-    """Stands in for the event loop: its clock, and what is to be called when."""
+    """A fake event loop with a clock and timers."""
 
     def __init__(self) -> None:
         self.now = 100.0
@@ -24,7 +24,7 @@ class Timers:
         self.due.append((self.now + seconds, call))
 
     def fire(self) -> float:
-        """Let the time of the one timer come; returns it."""
+        """Fire the only timer; returns its time."""
         [(self.now, call)] = self.due
         self.due.clear()
         call()
@@ -39,7 +39,7 @@ def timers(monkeypatch: pytest.MonkeyPatch) -> Timers:
 
 
 class RetriedBatches:
-    """Takes all that waits, or so many at a time."""
+    """Takes all waiting items, or a limited number per batch."""
 
     def __init__(self, longest: float | None = None, *, room: int = 1_000) -> None:
         self.gathering: Batcher[int] = Batcher(self.append, 0.5, longest)
@@ -52,7 +52,7 @@ class RetriedBatches:
         self.rounds.append([items.popleft() for _ in range(min(self.room, len(items)))])
 
 
-def test_the_first_goes_at_once_and_those_behind_it_together(timers: Timers) -> None:
+def test_the_first_item_goes_at_once_and_later_ones_are_batched(timers: Timers) -> None:
     rounds = RetriedBatches()
     for number in range(4):
         rounds.gathering.add(number)
@@ -68,18 +68,18 @@ def test_the_first_goes_at_once_and_those_behind_it_together(timers: Timers) -> 
     assert not timers.due
 
 
-def test_the_more_there_was_the_longer_it_gathers(timers: Timers) -> None:
+def test_the_linger_time_grows_with_the_batch_size(timers: Timers) -> None:
     rounds = RetriedBatches(longest=1.2)
     for number in range(4):
         rounds.gathering.add(number)
-    assert timers.fire() == 100.5  # a round of three
+    assert timers.fire() == 100.5  # a batch of three
     rounds.gathering.add(4)
     assert timers.fire() == pytest.approx(101.7)
     rounds.gathering.add(5)
     assert timers.fire() == pytest.approx(102.2), "the round before had one"
 
 
-def test_what_found_no_room_waits_for_who_sees_to_it(timers: Timers) -> None:
+def test_items_that_did_not_fit_wait_for_the_callers_retry(timers: Timers) -> None:
     rounds = RetriedBatches(room=0)
     rounds.gathering.add(0)
     rounds.gathering.add(1)

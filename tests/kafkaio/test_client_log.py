@@ -78,7 +78,7 @@ def test_a_broker_that_cannot_be_reached_is_named_with_the_cause(text: str, told
     assert lines() == [f"{told}; retrying"]
 
 
-def test_what_was_said_is_said_again_only_after_a_while(lines: Lines) -> None:
+def test_a_repeated_line_is_suppressed_for_an_interval(lines: Lines) -> None:
     clock = Clock()
     log = KafkaLog(clock)
     first = "Kafka at k1:9092 cannot be used: Connection refused; retrying"
@@ -97,7 +97,7 @@ def test_what_was_said_is_said_again_only_after_a_while(lines: Lines) -> None:
     assert lines() == [first, other, first]
 
 
-def test_anything_else_is_said_as_it_is(lines: Lines, caplog: pytest.LogCaptureFixture) -> None:
+def test_other_lines_are_logged_unchanged(lines: Lines, caplog: pytest.LogCaptureFixture) -> None:
     log = KafkaLog()
     said(log, f"{THREAD}1/1 brokers are down", "ERROR")
     assert lines() == []
@@ -110,7 +110,7 @@ def test_anything_else_is_said_as_it_is(lines: Lines, caplog: pytest.LogCaptureF
     assert [record.levelno for record in caplog.records] == [logging.WARNING, logging.ERROR]
 
 
-def test_clients_of_a_kafka_that_is_away_say_one_line_and_write_nothing(
+def test_unreachable_kafka_logs_one_line_and_prints_nothing(
     lines: Lines, capfd: pytest.CaptureFixture[str]
 ) -> None:
     with socket.socket() as taken:  # bound but not listening, so connections are refused

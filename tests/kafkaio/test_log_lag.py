@@ -1,4 +1,4 @@
-"""How far behind a Kafka topic somebody is, where offsets mislead too."""
+"""A reader's lag behind a Kafka topic, including cases where offsets mislead."""
 
 from __future__ import annotations
 
@@ -47,13 +47,13 @@ def write(kafka: object, topic: str, *records: tuple[int, int], transaction: str
         producer.commit_transaction()
 
 
-def test_nothing_is_missing_of_nothing(log: LogLag) -> None:
+def test_an_empty_topic_has_no_lag(log: LogLag) -> None:
     assert log.partitions() == 2
     assert log.ends(2) == {0: 0, 1: 0}
     assert log.oldest_missing({0: None, 1: 0}, FUTURE_MS) is None
 
 
-def test_the_oldest_that_is_missing(kafka: object, log: LogLag) -> None:
+def test_lag_is_measured_from_the_oldest_unread_record(kafka: object, log: LogLag) -> None:
     now = round(time.time() * 1_000)
     write(kafka, log.topic, (0, now - 9_000), (0, now - 8_000), (1, now - 7_000))
     assert log.ends(2) == {0: 2, 1: 1}
@@ -65,17 +65,17 @@ def test_the_oldest_that_is_missing(kafka: object, log: LogLag) -> None:
     assert log.oldest_missing({0: 1, 1: 0}, now - 8_500) is None, "what is newer does not count"
 
 
-def test_what_ends_a_transaction_is_no_record(
+def test_transaction_markers_do_not_count_as_lag(
     kafka: object, log: LogLag, unique: Callable[[str], str]
 ) -> None:
     now = round(time.time() * 1_000)
     write(kafka, log.topic, (0, now - 5_000), transaction=unique("tx"))
-    while log.ends(2)[0] < 2:  # the record, and the transaction's end, which Kafka writes after its answer
+    while log.ends(2)[0] < 2:  # the record and the transaction marker, which Kafka writes after responding
         pass
     assert log.oldest_missing({0: 0, 1: 0}, FUTURE_MS) == now - 5_000
     assert log.oldest_missing({0: 1, 1: 0}, FUTURE_MS) is None
 
 
-def test_a_kafka_that_is_not_there() -> None:
+def test_unreachable_kafka_raises() -> None:
     with closing(LogLag("127.0.0.1:1", "t")) as lag, pytest.raises(KafkaException):
         lag.partitions()

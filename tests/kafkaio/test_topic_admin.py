@@ -38,7 +38,7 @@ def test_transient_failures_are_retried_on_a_new_connection(client):
         (errors.TopicAuthorizationFailedError, 60, KafkaAccessError),
     ],
 )
-def test_lasting_failures_are_raised(client, monkeypatch, error, seconds, raised):
+def test_permanent_failures_are_raised(client, monkeypatch, error, seconds, raised):
     monkeypatch.setattr(topic_admin, "RETRY_SECONDS", seconds)
     client.list_partition_offsets.side_effect = error
     with pytest.raises(raised):

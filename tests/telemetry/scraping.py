@@ -24,7 +24,7 @@ class Scrape:
     url: str
 
     def metrics(self) -> str:
-        """All of them."""
+        """All metrics."""
         answer = httpx.get(f"{self.url}/metrics", timeout=SECONDS)
         assert answer.status_code == 200, answer.text
         return answer.text

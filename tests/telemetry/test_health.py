@@ -10,7 +10,7 @@ from telemetry import health
 from telemetry.health import CachedCheck, Failure, Health, report
 
 
-def test_what_fails_and_since_when() -> None:
+def test_failures_report_their_cause_and_start_time() -> None:
     now, wrong = 1_000.0, dict[str, Failure | None]({"a": None, "b": Failure("b is wrong")})
     checks = Health(lambda: now)
     for name in wrong:
@@ -38,7 +38,7 @@ def test_what_fails_and_since_when() -> None:
     assert checks.failures()["b"].since == 7.0
 
 
-def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hanging_check_fails_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("WAIT_SECONDS", "FIRST_WAIT_SECONDS"):
         monkeypatch.setattr(health, name, 0.01)
     clock, may_answer, asked = 0.0, threading.Event(), threading.Semaphore(0)
@@ -62,7 +62,7 @@ def test_who_hangs_fails_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None
     assert not asked.acquire(blocking=False), "an answer is good for a while"
 
 
-def test_a_last_answer_stands_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_last_result_is_served_until_the_check_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "WAIT_SECONDS", 0.01)
     clock, may_answer = 0.0, threading.Event()
     may_answer.set()
@@ -85,7 +85,7 @@ def test_a_last_answer_stands_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> N
     assert asked() == Failure("gone")
 
 
-def test_a_check_that_breaks_fails() -> None:
+def test_a_check_that_raises_fails() -> None:
     def check() -> Failure | None:
         raise ZeroDivisionError("by zero")
 

@@ -1,4 +1,4 @@
-"""Log lines for machines."""
+"""Log formats and escaping."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def record(message: str, *arguments: object, **extra: object) -> logging.LogReco
     return made
 
 
-def test_a_line_is_one_object_with_what_it_is_about() -> None:
+def test_a_json_line_is_one_object_with_its_context() -> None:
     written = formatter(LogFormat.JSON, part="gateway", node="gw1").format(
         record("client %s is\nslow ü", "c1", client="c1", message_id="3:17")
     )
@@ -48,12 +48,12 @@ def test_an_exception_stays_within_its_line() -> None:
     assert "ValueError: no good" in json.loads(written)["exc_info"]
 
 
-def test_text_is_as_ever() -> None:
+def test_the_text_format_is_plain() -> None:
     assert formatter(LogFormat.TEXT, part="gateway").format(record("so")).endswith("WARNING edge.test so")
 
 
 @pytest.mark.parametrize("format", list(LogFormat))
-def test_what_cannot_be_json_does_not_break_the_line(format: LogFormat) -> None:
+def test_an_unserializable_value_does_not_break_the_line(format: LogFormat) -> None:
     assert formatter(format).format(record("odd", client=object()))
 
 

@@ -15,7 +15,7 @@ from telemetry.server import TelemetryServer
 from tests.telemetry.scraping import served
 
 
-def test_metrics_with_the_checks_among_them() -> None:
+def test_metrics_include_the_health_checks() -> None:
     registry = process_registry("gateway", node="gw1")
     Gauge("answer", "To all.", registry=registry).set(42)
     with served(registry, {"good": lambda: None, "bad": lambda: Failure("it is")}) as scrape:
@@ -30,7 +30,7 @@ def test_metrics_with_the_checks_among_them() -> None:
     assert "process_cpu_seconds_total" in text
 
 
-def test_health() -> None:
+def test_health_endpoints_report_the_checks() -> None:
     with served(CollectorRegistry(), {"good": lambda: None, "bad": lambda: Failure("it is", 0.0)}) as scrape:
         status, told = scrape.ready()
         assert status == 503
@@ -49,12 +49,12 @@ def test_health() -> None:
 @pytest.mark.parametrize(
     ("method", "path", "status"), [("GET", "/", 404), ("GET", "/metricsx", 404), ("POST", "/metrics", 405)]
 )
-def test_what_is_not_there(method: str, path: str, status: int) -> None:
+def test_unknown_paths_are_not_found(method: str, path: str, status: int) -> None:
     with served(CollectorRegistry(), {}) as scrape:
         assert httpx.request(method, scrape.url + path).status_code == status
 
 
-def test_who_says_nothing_keeps_nobody_from_being_answered() -> None:
+def test_an_idle_connection_blocks_no_request() -> None:
     with served(CollectorRegistry(), {}) as scrape:
         host, port = scrape.url.removeprefix("http://").split(":")
         silent = [socket.create_connection((host, int(port)), 60) for _ in range(5)]

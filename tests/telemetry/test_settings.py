@@ -17,7 +17,7 @@ def read(*arguments: str) -> TelemetrySettings:
     return parsed_telemetry(parser, parse_configured(parser, arguments))
 
 
-def test_nothing_is_served_unless_it_is_wanted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nothing_is_served_by_default(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("METRICS_LISTEN", "LOG_FORMAT", "LOG_LEVEL"):
         monkeypatch.delenv(f"SLUICEMQ_{name}", raising=False)
     assert read() == TelemetrySettings(None, LogFormat.TEXT, "info")
@@ -41,7 +41,7 @@ def test_the_command_line_wins(monkeypatch: pytest.MonkeyPatch) -> None:
         ("--log-level", "loud", "warning"),
     ],
 )
-def test_what_is_wrong_is_told(
+def test_invalid_settings_are_reported(
     option: str, value: str, said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):

@@ -10,7 +10,7 @@ from telemetry.stall_watchdog import StallWatchdog
 from tests.live.peers import eventually
 
 
-async def test_a_late_look_counts_as_away_once() -> None:
+async def test_a_late_check_reports_one_freeze() -> None:
     now, away = [100.0], []
     watchdog = StallWatchdog(5.5, lambda: now[0])
     watchdog.on_frozen(lambda: away.append(now[0]))

@@ -1,4 +1,4 @@
-"""Delayed messages on a real Kafka: published once when they are due, found again after a crash, and counted."""
+"""Delayed messages on a real Kafka: published once when due, recovered after a crash, and counted."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PARTITIONS = 3
 
 
 class Log:
-    """What is committed in a Kafka topic of the cluster; probes are passed over."""
+    """The committed records of a Kafka topic, without probes."""
 
     def __init__(self, kafka: str, topic: str) -> None:
         self.records: list[Message] = []
@@ -35,7 +35,7 @@ class Log:
         self._consumer.assign([TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
 
     def look(self) -> list[Message]:
-        """All of it so far."""
+        """All records so far."""
         while (message := self._consumer.poll(0.1)) is not None:
             if not (message.key() or b"").startswith((b"\0", b"$SYS/")):
                 self.records.append(message)
@@ -55,7 +55,7 @@ def logs(cluster: Cluster) -> Iterator[tuple[Log, Log]]:
         log.close()
 
 
-async def test_each_is_published_once_whichever_gateway_has_it(
+async def test_each_delayed_message_is_published_once_on_any_gateway(
     start: Starting, logs: tuple[Log, Log], cluster: Cluster
 ) -> None:
     published, delayed = logs
@@ -84,8 +84,10 @@ async def test_each_is_published_once_whichever_gateway_has_it(
     peer.client.drop()
 
 
-async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], cluster: Cluster) -> None:
-    """In the whole cluster; and who writes a tombstone withdraws a message."""
+async def test_the_delayed_message_quota_is_enforced(
+    start: Starting, logs: tuple[Log, Log], cluster: Cluster
+) -> None:
+    """The quota is cluster-wide, and a tombstone withdraws a message."""
     _, delayed = logs
     starting = (start(node, delayed_max=3) for node in ("gw1", "gw2"))
     (first, gw1), (second, gw2) = await asyncio.gather(*starting)
@@ -110,7 +112,7 @@ async def test_no_more_wait_than_may(start: Starting, logs: tuple[Log, Log], clu
 
 
 async def check_exchanges(cluster: Cluster, client_id: str) -> None:
-    """QoS 2 messages that were delayed are found, had their gateway died; what was never sent is not."""
+    """Recovery finds delayed QoS 2 messages, but not those that were never sent."""
     source = delayed_record.SOURCES + partition_of(b"t/1", PARTITIONS)
     begun = [
         (client_id, InboundExchange(packet_id, "begun", source, 0)) for packet_id in (*range(1, 50), 999)

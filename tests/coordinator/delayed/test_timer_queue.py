@@ -1,4 +1,4 @@
-"""The agenda against a plain list, in any order of events."""
+"""The timer queue against a plain list, in any order of events."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STEPS = st.lists(
 
 
 @given(STEPS, st.integers(1, 3))
-def test_it_is_a_sorted_list(steps: list[tuple[str, bytes, int]], most: int) -> None:
+def test_the_queue_agrees_with_a_sorted_list(steps: list[tuple[str, bytes, int]], most: int) -> None:
     agenda = TimerQueue()
     plain: dict[bytes, tuple[int, int]] = {}
     for offset, (what, key, number) in enumerate(steps):
@@ -42,7 +42,7 @@ def test_it_is_a_sorted_list(steps: list[tuple[str, bytes, int]], most: int) -> 
         assert agenda.next_due_ms == min((at for at, _ in plain.values()), default=None)
 
 
-def test_a_portion_ends_with_the_message_that_fills_it() -> None:
+def test_a_batch_ends_with_the_message_that_fills_it() -> None:
     agenda = TimerQueue()
     for offset in range(4):
         agenda.put(b"%d" % offset, 0, offset, 10)
@@ -50,7 +50,7 @@ def test_a_portion_ends_with_the_message_that_fills_it() -> None:
     assert [offset for _, offset in agenda.take_due(0, _ALL, 15)] == [2, 3]
 
 
-def test_what_was_not_published_is_put_back() -> None:
+def test_unpublished_messages_are_requeued() -> None:
     agenda = TimerQueue()
     agenda.put(b"k", 0, 7, 1)
     assert agenda.take_due(0, 1, _ALL) == [(b"k", 7)]

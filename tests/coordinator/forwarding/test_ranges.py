@@ -20,7 +20,7 @@ RECORDS: list[tuple[str, int | EventKind]] = [
     ("a", 0), ("b", 0), ("a", 1), ("b", 2), ("a", EventKind.ACKED), ("b", 2), ("a", 1), ("c", 2), ("b", 3),
     ("c", EventKind.CLEARED), ("a", 3), ("a", 4),
 ]  # fmt: skip
-"""(client id, source offset or event): 5 and 6 are repeats, 7 is not."""
+"""(client id, source offset or event): 5 and 6 are duplicates, 7 is not."""
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def headers_of(headers: Any) -> Any:
 
 
 def position(next_offset: int) -> Position:
-    """What a store that has everything below an offset says."""
+    """The position of a store that has everything below an offset."""
     fold = PartitionFold(None)
     for offset, (client_id, what) in enumerate(RECORDS[:next_offset]):
         if isinstance(what, int):
@@ -56,7 +56,7 @@ def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int
     return {client_id: [record.offset for record in records] for client_id, (records, _) in found.items()}
 
 
-def test_each_client_gets_its_records_without_repeats(reader: OffsetRangeReader) -> None:
+def test_each_client_gets_its_records_without_duplicates(reader: OffsetRangeReader) -> None:
     whole = read(reader, {"a": None, "b": None, "c": None, "nobody": None}, len(RECORDS))
     assert whole == {"a": [2, 4, 10, 11], "b": [1, 3, 8], "c": [7, 9], "nobody": []}  # 4 acknowledges 0
 
@@ -71,12 +71,12 @@ def test_clients_whose_positions_differ_read_what_they_would_alone(
     }
 
 
-def test_nothing_lies_between(reader: OffsetRangeReader) -> None:
+def test_an_empty_range_has_no_records(reader: OffsetRangeReader) -> None:
     assert read(reader, {"a": position(7)}, 7) == {"a": []}
     assert read(reader, {}, 7) == {}
 
 
-def test_answers_to_the_routers_markers_are_nobodys(cluster: Cluster, reader: OffsetRangeReader) -> None:
+def test_probe_records_go_to_no_client(cluster: Cluster, reader: OffsetRangeReader) -> None:
     producer = new_producer(cluster.kafka)
     for filter in (probe_record.PROBE_KEY, "a"):
         headers = headers_of(message_headers((0, 90), filter=filter))

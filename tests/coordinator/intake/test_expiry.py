@@ -1,4 +1,4 @@
-"""When a silent edge loses its lease of 60 s."""
+"""When an unresponsive edge loses its 60 s lease."""
 
 from types import SimpleNamespace
 

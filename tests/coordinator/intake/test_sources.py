@@ -86,7 +86,7 @@ def ended(node="edge"):
     ],
     ids=["fence", "restart", "leave", "expiry"],
 )
-def test_only_what_may_have_been_acknowledged_passes_afterwards(topic, supersede):
+def test_only_possibly_acknowledged_publishes_pass_a_fence(topic, supersede):
     supersede(topic)
     topic.effects()
     topic.publish("acknowledged")
@@ -134,7 +134,7 @@ def test_requests_need_the_current_epoch_and_no_transaction(topic):
     assert not effects.needs_commit
 
 
-def test_the_node_the_routes_and_the_time_are_not_the_edges_to_choose(topic):
+def test_an_edge_cannot_set_the_node_routes_or_time(topic):
     topic.publish(
         "t", [("node", b"other"), publish_record.routes_header([publish_record.RouteHit("#", "other")])]
     )

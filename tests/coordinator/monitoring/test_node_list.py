@@ -11,7 +11,7 @@ from tests.links import FakeLink
 
 
 @pytest.mark.parametrize(("living", "expected"), [(None, b"gw1"), ({"gw2"}, b"gw1,gw2")])
-async def test_it_is_published_at_the_start_and_when_edges_arrive(living, expected):
+async def test_the_node_list_is_published_at_startup_and_when_edges_join(living, expected):
     services, published = Services(), []
     NodeList("gw1", 60.0, services, lambda: living, published.append).start()
     first = published.pop()

@@ -74,7 +74,7 @@ def producer(cluster: Cluster) -> Iterator[Producer]:
 
 
 def records(cluster: Cluster, topic: str) -> list[Message]:
-    """All that is committed, once the transactions' ends stand in each partition."""
+    """All committed records, once each partition has its transaction markers."""
     with Offsets(cluster.kafka, committed=False) as offsets, RangeReader(cluster.kafka) as reader:
         ends = offsets.ends(topic)
         return [record for number, end in ends.items() for record in reader.records(topic, number, 0, end)]
@@ -86,7 +86,7 @@ def begun_exchanges(cluster):
     return [event for event in events if isinstance(event, ExchangeBegun)]
 
 
-def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Producer) -> None:
+def test_a_retained_record_has_the_offset_of_its_publish(cluster: Cluster, producer: Producer) -> None:
     topics = cluster.topics
     wanted = [
         publication("a", b"1", retain=True),
@@ -114,7 +114,7 @@ def test_what_is_to_be_retained_names_its_place(cluster: Cluster, producer: Prod
     assert retained[b"c"][0].is_deletion
 
 
-def test_what_is_rolled_back_is_nowhere(cluster: Cluster, producer: Producer) -> None:
+def test_an_aborted_transaction_leaves_no_records(cluster: Cluster, producer: Producer) -> None:
     publish(cluster, producer, [publication("a", b"1", retain=True, exchange=1)])
     producer.abort_transaction(30)
     for topic in (cluster.topics.publishes, cluster.topics.retained, cluster.topics.session_requests):

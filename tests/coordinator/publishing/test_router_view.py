@@ -33,7 +33,7 @@ def test_the_slowest_source_holds_the_version_back() -> None:
         assert view.version(0) == min(versions)
 
 
-def test_answers_of_an_earlier_life_complete_nothing() -> None:
+def test_answers_to_an_earlier_incarnation_complete_nothing() -> None:
     view = RouterView(1, 1)
     assert not view.answered(answer(17, 0, 0, 3), 1)
     assert view.completed == 0
@@ -65,7 +65,7 @@ def test_an_older_generation_that_answers_second_still_holds_the_version_back():
         view.answered(answer(sequence, 0, 0, 5, generation=1), at)
 
 
-def test_a_router_that_starts_anew_counts_its_generations_anew() -> None:
+def test_a_restarted_router_restarts_its_generations() -> None:
     view = RouterView(1, 1)
     view.sent(1, 0)
     view.answered(answer(1, 0, 0, 5, generation=7), 1)
@@ -84,7 +84,7 @@ def test_a_probe_answered_in_parts_by_two_generations_is_not_complete() -> None:
     assert view.version(0) == 0
 
 
-def test_a_silent_router_costs_bounded_memory() -> None:
+def test_an_unresponsive_router_costs_bounded_memory() -> None:
     view = RouterView(1, 1)
     for sequence in range(1_000):
         view.sent(sequence, 0)

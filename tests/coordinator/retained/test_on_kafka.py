@@ -61,7 +61,7 @@ class Node:
         self.service = RetainedService(context, lambda: {0: 7, 1: 8})
 
     async def caught_up(self) -> None:
-        """Whatever was durable before is in the view."""
+        """Wait until the view has every record that is already durable."""
         passed = asyncio.Event()
         self.service._barrier.enter(passed.set)
         async with asyncio.timeout(PATIENCE):
@@ -84,7 +84,7 @@ class Node:
 
 
 def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
-    """Places of a topic's records in the order of the log, and which are tombstones."""
+    """The publish offsets of a topic's records in log order, and which are tombstones."""
     consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.retained, partition_of(topic.encode(), PARTITIONS), 0)])
     found = []
@@ -114,7 +114,9 @@ async def start(cluster, monkeypatch):
         await node.stop()
 
 
-async def test_the_gateway_that_came_too_late_appends_what_counts(cluster: Cluster, start: Starting) -> None:
+async def test_the_gateway_that_wrote_a_stale_record_repairs_the_log(
+    cluster: Cluster, start: Starting
+) -> None:
     one, other = await start("gw1"), await start("gw2")
     await other.append(retained("t", 5, node="gw2"), retained("gone", 6, b"", node="gw2"))
     await one.append(retained("t", 3), retained("gone", 4))
@@ -141,7 +143,7 @@ async def test_a_gateway_that_starts_repairs_what_it_finds(cluster: Cluster, sta
     assert in_log(cluster, "u") == [(1, False)]
 
 
-async def test_what_has_expired_gets_its_tombstone(cluster: Cluster, start: Starting) -> None:  # M20
+async def test_an_expired_message_gets_a_tombstone(cluster: Cluster, start: Starting) -> None:  # M20
     writing = await start("gw1")
     await writing.append(
         retained("mine", 1, expired_s=-0.2),
@@ -160,8 +162,8 @@ def noted(durable: asyncio.Event, *_: object) -> None:
     durable.set()
 
 
-async def test_what_a_killed_gateway_had_published_is_retained(cluster: Cluster, start: Starting) -> None:
-    """A QoS 2 message that stands in `tbmq.msg.all` alone, and one that is not to be retained."""
+async def test_a_killed_gateways_publish_is_retained_on_recovery(cluster: Cluster, start: Starting) -> None:
+    """A QoS 2 message that is only in `tbmq.msg.all`, and one without RETAIN."""
     node = await start("gw1")
     published: list[Message] = []
     for topic, retain in (("kept", True), ("not", False), ("newer", True)):

@@ -1,4 +1,4 @@
-"""The administration and two gateways on one Kafka: what an administrator sees of clients, and does to them."""
+"""Inspecting and managing the clients of two gateways on one Kafka."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Visitor:
         return await asyncio.wait_for(asyncio.shield(self.client.ended), PATIENCE)
 
     async def next(self) -> Publish:
-        """What it got next."""
+        """The next message received."""
         return await asyncio.wait_for(self.messages.get(), PATIENCE)
 
 
@@ -74,7 +74,7 @@ class Operator:
         return await asyncio.to_thread(what, *args)
 
     async def sees(self, client_id: str, predicate: Callable[[SessionRecord], bool]) -> SessionRecord:
-        """A session, once something is so of it."""
+        """Wait until a session meets a condition."""
         view = self.cluster.view
 
         def is_there() -> bool:
@@ -93,7 +93,7 @@ class Operator:
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
-async def test_from_first_sight_to_the_end(
+async def test_a_session_is_administered_from_connect_to_removal(
     administered: AdministeredClients, start: Starting, unique: Callable[[str], str], role: str
 ) -> None:
     if role == "edge":
@@ -104,7 +104,7 @@ async def test_from_first_sight_to_the_end(
         cluster.view.follower.wait_for, lambda: cluster.view.follower.status().state == UP, PATIENCE
     )
 
-    # it is seen
+    # the session is visible
     visitor = await Visitor.connect(one, name)
     seen = await operator.sees(name, lambda session: session.node == "gw1")
     assert (seen.user_name, seen.address, seen.keep_alive, seen.clean_start) == (
@@ -114,7 +114,7 @@ async def test_from_first_sight_to_the_end(
         False,
     )
 
-    # what is published and retained is there for it when it is subscribed
+    # subscribing it delivers the retained message
     await operator.do(cluster.publisher.publish, PublishRecord("r/1", b"kept", qos=1, retain=True))
     await operator.do(cluster.subscribe, name, Subscription("r/+", 1, subscription_id=5))
     got = await visitor.next()
@@ -124,7 +124,7 @@ async def test_from_first_sight_to_the_end(
     changed = await operator.do(cluster.subscribe, name, Subscription("r/+", 2, True, True, 2))
     assert (changed.qos, changed.no_local, changed.retain_as_published) == (2, True, True)
 
-    # its connection ends, and it may still be subscribed
+    # it can still be subscribed while offline
     await operator.do(cluster.disconnect, name)
     assert await visitor.end() == 0x98
     await operator.sees(name, lambda session: session.state == OFFLINE)
@@ -133,7 +133,7 @@ async def test_from_first_sight_to_the_end(
     await operator.do(cluster.subscribe, name, Subscription("away/#", 1))
     assert ("away/#", 1, "device", "gw1") in operator.subscriptions(name)
 
-    # it comes back elsewhere, with all of them
+    # it reconnects to the other gateway with all its subscriptions
     visitor = await Visitor.connect(other, name)
     assert visitor.client.connected.result().session_present
     await operator.sees(name, lambda session: session.node == "gw2")
@@ -146,7 +146,7 @@ async def test_from_first_sight_to_the_end(
         PATIENCE,
     )
 
-    # nothing is left of it
+    # the session is removed
     await operator.do(cluster.clear, name)
     assert await visitor.end() == 0x98
     assert await operator.do(
@@ -157,7 +157,7 @@ async def test_from_first_sight_to_the_end(
     visitor = await Visitor.connect(one, name)
     assert not visitor.client.connected.result().session_present
 
-    # nor of what was retained
+    # so is the retained message
     held = cluster.view.retained.get("r/1")
     assert held is not None
     assert (await operator.do(cluster.payloads.read, "r/1", held.place)).payload == b"kept"

@@ -7,7 +7,7 @@ from contracts.session_subscriptions import portions_of
 from coordinator.sessions.answers import parts_of
 
 
-def test_a_small_answer_is_one() -> None:
+def test_a_small_answer_is_one_record() -> None:
     for answer in (
         Refused("c", 0x8E),
         Granted("id", "c", False, 0),
@@ -16,7 +16,7 @@ def test_a_small_answer_is_one() -> None:
         assert parts_of(answer) == [answer]
 
 
-def test_a_large_answer_in_parts_of_bounded_size() -> None:
+def test_a_large_answer_is_split_into_bounded_parts() -> None:
     subscriptions = tuple(Subscription(f"{number}/{'ü' * 30_000}", 1) for number in range(40))
     answer = Granted("id", "c", True, 9, subscriptions, (InboundExchange(1),))
     *partial, last = parts_of(answer)
@@ -29,7 +29,7 @@ def test_a_large_answer_in_parts_of_bounded_size() -> None:
     assert max(len(encode(part)) for part in parts) < 1 << 20
 
 
-def test_one_that_is_too_large_by_itself_is_a_portion() -> None:
+def test_an_oversize_subscription_gets_its_own_part() -> None:
     huge = Subscription("x" * (1 << 20))
     assert list(portions_of((Subscription("a"), huge, Subscription("b")))) == [
         (Subscription("a"),),

@@ -1,4 +1,4 @@
-"""Two gateways on one Kafka: one live connection per client id; a session goes on wherever its client comes back."""
+"""Two gateways on one Kafka: one live connection per client id, and sessions resume on either gateway."""
 
 from __future__ import annotations
 
@@ -53,22 +53,22 @@ async def join(
     version: ProtocolVersion = V5,
     **fields: Any,
 ) -> Client:
-    """Connect a client, without a clean start unless told otherwise."""
+    """Connect a client, by default without a clean start."""
     properties = Properties(session_expiry_interval=expiry)
     settings: dict[str, Any] = {"clean_start": False, "properties": properties} | fields
     return await Client.connect(address.host, address.port, Connect(client_id, version, **settings))
 
 
 def present(client: Client) -> bool:
-    """Whether its session was there."""
+    """The Session Present flag."""
     return client.connected.result().session_present
 
 
 @pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
-async def test_twenty_alternations(
+async def test_a_session_survives_alternating_takeovers(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
-    """M29: each new connection goes on with the session, and the one before is told to go."""
+    """M29: each new connection resumes the session and disconnects the previous one."""
     name = unique("tk")
     client = await join(two[0], name, 300)
     assert not present(client)
@@ -83,10 +83,10 @@ async def test_twenty_alternations(
 
 
 @in_both_roles
-async def test_many_at_once_leave_one(
+async def test_concurrent_connects_leave_one_connection(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
-    """Forty connects of one client id at the same time: whoever is let in is alone."""
+    """Forty concurrent connects with one client id."""
     name = unique("storm")
 
     async def attempt(number: int) -> Client | None:
@@ -107,7 +107,7 @@ async def test_many_at_once_leave_one(
 
 @pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
 @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
-async def test_what_dies_with_its_connection_is_not_handed_over(
+async def test_a_takeover_does_not_resume_a_non_persistent_session(
     two: tuple[MqttAddress, MqttAddress],
     unique: Callable[[str], str],
     version: ProtocolVersion,
@@ -139,7 +139,7 @@ async def test_a_session_ends_with_a_clean_start(
 
 @pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
 async def test_a_session_expires(two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]) -> None:
-    """M26: by time, and by what a DISCONNECT said."""
+    """M26: by the interval from the CONNECT or the DISCONNECT."""
     name, other = unique("e"), unique("e")
     for client_id in (name, other):
         client = await join(two[0], client_id, 2)
@@ -164,13 +164,13 @@ async def test_a_gateway_without_a_store_offers_no_sessions(
     assert not present(await join(address, name, 60))
 
 
-async def test_who_leaves_while_waiting_keeps_nobody_out(
+async def test_an_abandoned_connect_does_not_block_the_client_id(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
     name = unique("w")
     for number in range(10):
         impatient = asyncio.create_task(join(two[number % 2], name, 60))
-        await asyncio.sleep(0.002 * number)  # the CONNECT is somewhere on its way
+        await asyncio.sleep(0.002 * number)  # the CONNECT is in flight
         impatient.cancel()
         with pytest.raises((asyncio.CancelledError, ConnectionLostError)):
             await impatient
@@ -178,10 +178,10 @@ async def test_who_leaves_while_waiting_keeps_nobody_out(
     await client.ping()
 
 
-async def test_an_earlier_life_of_a_node_keeps_nobody_out(
+async def test_an_earlier_incarnation_does_not_block_the_client_id(
     start: Starting, unique: Callable[[str], str]
 ) -> None:
-    """A connection of a gateway that was killed, as its events tell, is freed by the node's new boot."""
+    """Restarting a killed gateway releases the connections that its events record."""
     gateway, address = await start("gw1")
     _, other = await start("gw2")
     name = unique("old")
@@ -194,13 +194,13 @@ async def test_an_earlier_life_of_a_node_keeps_nobody_out(
 
 
 async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
-    """Wait until an event of a gateway stands in its client's log."""
+    """Wait until a gateway's event is in its client's log."""
     durable = asyncio.Event()
     SessionEvents(gateway.edge.context.link).send(client_id, event, lambda _: durable.set())
     await durable.wait()
 
 
-async def test_the_will_of_who_is_taken_over_comes_before_its_successor(
+async def test_a_takeover_publishes_the_will_before_the_successors_messages(
     two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
     """M22, without retain: off, on, off, on … as Kafka has it, whichever gateway."""
@@ -262,10 +262,10 @@ async def test_will_delay(
 
 
 @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
-async def test_a_delayed_will_of_who_is_taken_over(
+async def test_a_delayed_will_on_takeover(
     two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
-    """M23 (f), and that it is never sent when the session goes on [MQTT-3.1.3-9]."""
+    """M23 (f); the will is never sent if the session is resumed [MQTT-3.1.3-9]."""
     watch = Watch(cluster)
     for expiry, expected in ((0, [b"gone"]), (60, [])):
         for address in two:
@@ -288,10 +288,10 @@ def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> Connect
     return ConnectRequested("gw9", "killed", connection, False, expiry, 5, "DEVICE", 0, will=waiting)
 
 
-async def test_the_wills_of_a_lost_gateway(
+async def test_a_lost_gateways_wills_are_published_once(
     two: tuple[MqttAddress, MqttAddress], start: Starting, cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
-    """I8: each once, whether the gateway was about to publish it or had; those that wait, in their time."""
+    """I8: once each, whether or not the gateway had published it; delayed wills when they are due."""
     gateway, _ = await start("gw3")
     watch, name, topic = Watch(cluster), unique("lost"), unique("lost")
     watcher = await join(two[1], unique("watcher"))
@@ -326,10 +326,10 @@ async def test_the_wills_of_a_lost_gateway(
     assert not present(await join(two[0], f"{name}-plain"))
     await eventually(lambda: bool(watch.values(f"{topic}/expires")), "the will of a session that expires")
     await eventually(lambda: bool(watch.values(f"{topic}/waits")), "the will with a delay")
-    # The owners are several, and each publishes at its own pace.
+    # Each owner publishes independently.
     due = [kind for kind in wills if kind != "resumed"]
     await eventually(lambda: all(watch.values(f"{topic}/{kind}") for kind in due), "all wills that are due")
-    ended = await join(two[0], f"{name}-resumed", clean_start=True)  # behind it, nothing is to come
+    ended = await join(two[0], f"{name}-resumed", clean_start=True)  # nothing may follow it
     await ended.ping()
     found = {kind: watch.values(f"{topic}/{kind}") for kind in wills}
     others = {"large": [large], "empty": [b""], "resumed": []}
@@ -342,13 +342,13 @@ async def test_the_wills_of_a_lost_gateway(
     found_at = int(dict(record_headers(waited))["published-at"] or b"")
     assert found_at >= began_at_ms + 2_000
     assert abs(found_at - waited.timestamp()[1]) < 60_000
-    # The subscription is fresh, for no router has read it (I2).
+    # The route is pending, because no router has read the subscription (I2).
     assert headers[4][0] == "routes"
     assert b"gw2" in (headers[4][1] or b"")
 
 
 @pytest.mark.usefixtures("two")
-async def test_a_will_that_waits_outlives_its_gateways_stop(
+async def test_a_delayed_will_survives_its_gateways_shutdown(
     start: Starting, cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
     gateway, address = await start("gw3")
@@ -365,10 +365,10 @@ async def test_a_will_that_waits_outlives_its_gateways_stop(
     assert all(at - began_at > 1.9 for at, _ in watch.records(topic))
 
 
-async def test_a_connection_that_its_gateway_does_not_know(
+async def test_a_connection_unknown_to_its_gateway_is_released(
     two: tuple[MqttAddress, MqttAddress], start: Starting, unique: Callable[[str], str]
 ) -> None:
-    """The owner believes in one that its node knows nothing of: the node says so, and the client gets in."""
+    """The node reports that it has no such connection, and the owner accepts the client."""
     gateway, address = await start("gw3")
     name = unique("u")
     ghost = ConnectRequested("gw3", gateway.edge.context.boot, "c-ghost", False, 0, 5, "DEVICE", 0)

@@ -1,4 +1,4 @@
-"""What owners make of an administrator's commands, case by case."""
+"""How session owners handle administrative commands."""
 
 from __future__ import annotations
 
@@ -80,14 +80,14 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_cases(case: str) -> None:
+def test_commands_produce_the_expected_effects(case: str) -> None:
     events, expected = CASES[case]
     _, told = run(*events)
     assert told == expected
 
 
-def test_the_client_is_told_why() -> None:
-    """Taking over and commanding are not the same to it."""
+def test_the_disconnect_reason_distinguishes_commands_from_takeovers() -> None:
+    """A takeover and a command have different reason codes."""
     for event, reason in ((END, ADMINISTRATIVE_ACTION), (connect("b"), SESSION_TAKEN_OVER)):
         owned = Ownership()
         owned.apply(ID, connect("a"), 0)
@@ -95,7 +95,7 @@ def test_the_client_is_told_why() -> None:
         assert wanted.reason_code == reason
 
 
-def test_a_gateway_that_is_lost_keeps_no_session_from_being_cleared() -> None:
+def test_a_lost_gateway_does_not_block_clearing_a_session() -> None:
     owned = Ownership()
     owned.apply(ID, connect("a", expiry=60), 0)
     owned.apply(ID, CLEARING, 0)
@@ -103,7 +103,7 @@ def test_a_gateway_that_is_lost_keeps_no_session_from_being_cleared() -> None:
     assert owned.session(ID) is None
 
 
-def test_one_that_is_there_is_changed_by_its_gateway() -> None:
+def test_an_online_session_is_changed_by_its_gateway() -> None:
     owned = Ownership()
     owned.apply(ID, connect("a", "gw2"), 0)
     wanted = ChangeWanted(ID, "a", "k", CHANGING.subscriptions, ("f",))
@@ -119,11 +119,11 @@ def away(event: SessionEvent, *filters: str) -> Ownership:
 
 
 def outside(effects: list[Effect]) -> list[Effect]:
-    """Without what it stores for itself."""
+    """The effects, without the owner's own state records."""
     return [effect for effect in effects if not isinstance(effect, Store)]
 
 
-def test_one_that_is_away_is_changed_by_its_owner() -> None:
+def test_an_offline_session_is_changed_by_its_owner() -> None:
     owned = away(connect("a", expiry=60), "f")
     made = Subscription("n", 1, floors=(7,), by_administrator=True)
     assert outside(owned.apply(ID, CHANGING, 0)) == [
@@ -136,15 +136,15 @@ def test_one_that_is_away_is_changed_by_its_owner() -> None:
     assert again == Reply(CommandAnswer("k", DONE, (1, 0x11)))
 
 
-def test_one_that_it_has_is_replaced_and_misses_nothing() -> None:
-    """[MQTT-3.8.4-3]: what came since it subscribed is for it still."""
+def test_a_replaced_subscription_keeps_its_queued_messages() -> None:
+    """[MQTT-3.8.4-3]: messages since the original subscription are still delivered."""
     owned = away(app("a"), "n")
     effects = outside(owned.apply(ID, CommandGiven("k", CHANGE, (Subscription("n", 2, floors=(7,)),)), 0))
     made = Subscription("n", 2, by_administrator=True)
     assert effects == [Subscribe(ID, "gw1", made, "app"), Reply(CommandAnswer("k", DONE, (2,)))]
 
 
-def test_what_needs_a_gateway_is_refused() -> None:
+def test_offline_changes_that_need_a_gateway_are_rejected() -> None:
     group, exclusive = Subscription("$share/g/t", 1), Subscription("$exclusive/t", 1)
     command = CommandGiven("k", CHANGE, (group, exclusive))
     assert outside(away(app("a")).apply(ID, command, 0)) == [Reply(CommandAnswer("k", DONE, (0x83, 0x8F)))]

@@ -35,7 +35,7 @@ def test_a_gateway_absent_for_the_grace_is_lost(absences):
     assert absences.judge(group(ME), {OTHER}, 6.0) == {OTHER}
 
 
-def test_one_that_returns_in_time_is_not(absences):
+def test_a_gateway_that_returns_in_time_is_not_lost(absences):
     absences.judge(group(ME), {OTHER}, 5.0)
     absences.judge(group(ME, OTHER), {OTHER}, 5.5)
     assert absences.judge(group(ME), {OTHER}, 6.2) == set()
@@ -58,7 +58,7 @@ def test_after_kafka_trouble_gateways_get_time_to_rejoin(absences, trouble):
     assert absences.judge(group(ME), {OTHER}, 5.0 + RECOVERY) == {OTHER}
 
 
-def test_names():
+def test_the_group_name_follows_the_topic_prefix():
     assert sessions_group("tbmq") == "sluicemq-sessions"
     assert sessions_group("x") == "sluicemq-sessions-x"
 

@@ -1,4 +1,4 @@
-"""The owner's state machine: what follows from what, case by case."""
+"""The transitions and effects of the session owner's state machine."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def connect(
     boot: str = "",
     type: str = DEVICE,
 ) -> SessionEvent:
-    """A connect of the only life of a node, of a DEVICE, unless told otherwise."""
+    """A connect from a node's only incarnation, by default of a DEVICE."""
     return ConnectRequested(node, boot or f"{node}-boot", connection, clean, expiry, 5, type, 0)
 
 
@@ -68,7 +68,7 @@ def app(connection: str, node: str = "gw1", expiry: int = 60, clean: bool = Fals
 def ended(
     connection: str, node: str = "gw1", expiry: int | None = None, at_ms: int = 0, will_delay: int = 0
 ) -> SessionEvent:
-    """An end at a time."""
+    """A connection's end at a given time."""
     return ConnectionEnded(node, f"{node}-boot", connection, expiry, at_ms, will_delay)
 
 
@@ -91,7 +91,7 @@ def subscribed(connection: str, *filters: str) -> SessionEvent:
 
 
 def said(effects: Sequence[Effect]) -> list[str]:
-    """What effects tell gateways and other topics, in short."""
+    """A summary of the effects on gateways and other topics."""
     words = []
     for effect in effects:
         if isinstance(effect, Answer) and isinstance(effect.answer, Granted):
@@ -117,7 +117,7 @@ def said(effects: Sequence[Effect]) -> list[str]:
 
 
 def run(*events: SessionEvent, now_ms: int = 0) -> tuple[Ownership, list[str]]:
-    """Apply events; returns what the last one had to say."""
+    """Apply events; returns the effects of the last one."""
     ownership = Ownership()
     effects: list[Effect] = []
     for event in events:
@@ -252,7 +252,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     v3="3.1.2-4 3.1.2-6 3.1.4-3 3.2.2-1 3.2.2-2 3.2.2-3", v5="3.1.2-4 3.1.2-5 3.1.2-6 3.1.4-4 3.2.2-2 3.2.2-3"
 )
 @pytest.mark.parametrize(("events", "expected"), CASES.values(), ids=CASES)
-def test_what_follows(events: list[SessionEvent], expected: list[str]) -> None:
+def test_events_produce_the_expected_effects(events: list[SessionEvent], expected: list[str]) -> None:
     assert run(*events)[1] == expected
 
 
@@ -327,7 +327,7 @@ def test_a_warning_stays_with_the_session() -> None:
     assert session.warning == "nothing is kept"
 
 
-def test_what_is_replaced_in_the_same_transaction_is_left_out() -> None:
+def test_records_superseded_in_the_same_transaction_are_omitted() -> None:
     first, last, other = Store(b"a", Progress(1)), Store(b"a", Progress(2)), Store(b"b", None)
     assert without_superseded([first, Clear("c"), other, last]) == [Clear("c"), other, last]
 
@@ -354,12 +354,12 @@ def test_a_session_that_was_resumed_does_not_expire() -> None:
     assert len(ownership) == 1
 
 
-def test_never_means_never() -> None:
+def test_a_session_that_never_expires_has_no_deadline() -> None:
     ownership, _ = run(connect("a", expiry=NEVER), ended("a"))
     assert ownership.next_deadline_ms is None
 
 
-def test_expiring_is_done_in_portions() -> None:
+def test_sessions_expire_in_batches() -> None:
     ownership = Ownership()
     for number in range(10):
         ownership.apply(str(number), connect(f"c{number}", expiry=1), 0)
@@ -368,7 +368,7 @@ def test_expiring_is_done_in_portions() -> None:
     assert len(ownership) == 3
 
 
-def test_a_lost_gateway_frees_whom_it_held_and_forgets_who_waited_there() -> None:
+def test_a_lost_gateways_connections_are_released_and_its_connects_dropped() -> None:
     ownership = Ownership()
     ownership.apply("one", connect("a", expiry=60), 0)
     ownership.apply("one", connect("b", "gw2"), 0)
@@ -391,8 +391,8 @@ def test_a_lost_gateways_session_expires_from_its_loss_on() -> None:
     assert ownership.next_deadline_ms == 65_000
 
 
-def test_stored_effects_are_the_state() -> None:
-    """What a successor restores from the records goes on as the owner would have."""
+def test_stored_records_restore_the_state() -> None:
+    """A successor restored from the records behaves like the original owner."""
     stored: dict[bytes, object] = {}
     ownership = Ownership()
     for client, events in (
@@ -440,7 +440,7 @@ def released(effects: Sequence[Effect]) -> list[Effect]:
     return [effect for effect in effects if isinstance(effect, Release | Clear | Subscribe)]
 
 
-def test_a_members_end_gives_back_what_others_may_get() -> None:
+def test_the_end_of_a_members_session_releases_its_shared_messages() -> None:
     owned = member_of_a_group()
     effects = owned.apply(ID, ConnectionEnded("gw1", "gw1-boot", "c1", None, 0, 0, (7, 9)), 0)
     assert released(effects) == []  # It may come back.
@@ -456,12 +456,12 @@ def test_a_members_end_gives_back_what_others_may_get() -> None:
 
 
 def unfed(connection: str, node: str = "gw1", will_delay: int = 0) -> SessionEvent:
-    """An end before the client was given anything."""
+    """A connection's end before any delivery."""
     return ConnectionEnded(node, f"{node}-boot", connection, None, 0, will_delay, is_unfed=True)
 
 
 def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
-    """Who comes after one to whom 7 and 9 were sent, or to whom nobody knows what was, and then these."""
+    """The last grant of these events, after a connection that was sent 7 and 9 or unknown offsets."""
     owned = Ownership()
     owned.apply(ID, connect("a", expiry=60), 0)
     if is_lost:
@@ -486,16 +486,16 @@ def granted_at_last(*events: SessionEvent, is_lost: bool) -> Granted:
     ],
     ids=["nobody between", "one", "two", "one whose will waited"],
 )
-def test_what_was_sent_stands_where_the_client_was_given_nothing_since(
+def test_sent_offsets_survive_a_connection_without_deliveries(
     between: list[SessionEvent], is_lost: bool
 ) -> None:
-    """Else it would be sent again as if it never had been, or by a group to somebody else."""
+    """Otherwise the messages would be resent as new, or go to another member of their group."""
     granted = granted_at_last(*between, connect("z", "gw2", 60), is_lost=is_lost)
     assert (granted.sent, granted.is_sent_unknown) == (((), True) if is_lost else ((7, 9), False))
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
-def test_who_was_given_something_tells_what_was_sent(is_lost: bool) -> None:
+def test_a_connection_with_deliveries_replaces_the_sent_offsets(is_lost: bool) -> None:
     end = ConnectionEnded("gw2", "gw2-boot", "b", None, 0, 0, (9,))
     granted = granted_at_last(connect("b", "gw2", 60), end, connect("z", expiry=60), is_lost=is_lost)
     assert (granted.sent, granted.is_sent_unknown) == ((9,), False)
@@ -504,12 +504,12 @@ def test_who_was_given_something_tells_what_was_sent(is_lost: bool) -> None:
 def test_a_lost_gateways_members_are_offline() -> None:
     owned = member_of_a_group()
     assert released(owned.lose(("gw1", "gw1-boot"), 0)) == [Subscribe(ID, "gw1", GROUP)]
-    # What was sent to it, nobody knows.
+    # Its sent offsets are unknown.
     assert released(owned.expire(100_000)) == [Release(ID, (GROUP,), None)]
 
 
 def test_a_lost_gateways_applications_need_not_leave_their_groups() -> None:
-    """Theirs are consumer groups, which know by themselves; a record as a DEVICE's would have them in two."""
+    """Consumer groups track their own members; a DEVICE record would put the client in two groups."""
     owned = Ownership()
     owned.apply(ID, app("c1"), 0)
     owned.apply(ID, Subscribed("gw1", "c1", (GROUP,)), 0)
@@ -523,11 +523,11 @@ GW1 = ("gw1", "gw1-boot")
 def test_a_lost_gateways_wills_are_published_once() -> None:
     ownership, _ = run(willing("a"))
     assert said(ownership.lose(GW1, 5_000)) == ["will of a"]
-    assert said(ownership.apply(ID, left("a"), 6_000)) == []  # it only stood still
+    assert said(ownership.apply(ID, left("a"), 6_000)) == []  # it was only stalled
     assert said(ownership.expire(1_000_000)) == []
 
 
-def test_a_lost_gateways_will_comes_before_who_waited() -> None:
+def test_a_lost_gateways_will_precedes_the_waiting_connect() -> None:
     ownership, _ = run(willing("a", expiry=60), willing("b", "gw2"))
     assert said(ownership.lose(GW1, 5_000)) == ["will of a", "grant b@gw2 present"]
     assert said(ownership.lose(("gw2", "gw2-boot"), 6_000)) == ["will of b", "clear"]
@@ -560,7 +560,7 @@ def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
     assert {at: words for at, words in happened.items() if words} == expected | session_end
 
 
-def test_a_delay_that_began_at_the_gateway_goes_on() -> None:
+def test_a_will_delay_that_began_at_the_gateway_continues() -> None:
     begun = [willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10)]
     ownership, _ = run(*begun)
     assert said(ownership.lose(GW1, 9_000)) == []
@@ -570,17 +570,17 @@ def test_a_delay_that_began_at_the_gateway_goes_on() -> None:
 
 
 @pytest.mark.parametrize(("back_at_ms", "expected"), [(7_000, []), (13_000, ["will of a"])])
-def test_it_counts_when_a_client_came_back_not_when_it_is_let_in(
+def test_will_delay_is_compared_with_the_connect_time_not_the_grant_time(
     back_at_ms: int, expected: list[str]
 ) -> None:
     back = ConnectRequested("gw2", "gw2-boot", "b", False, 60, 5, DEVICE, back_at_ms)
     words = [*expected, "grant b@gw2 present"]
-    # It waits, for the gateway's loss is not known yet …
+    # The connect waits because the gateway's loss is not detected yet …
     ownership, _ = run(
         willing("a", expiry=60, delay=10), ended("a", at_ms=1_000, will_delay=10), back, now_ms=back_at_ms
     )
     assert said(ownership.lose(GW1, 14_000)) == words
-    # … or the owner was not there.
+    # … or because the owner was unavailable.
     ownership, _ = run(willing("a", expiry=60, delay=6))
     ownership.lose(GW1, 5_000)
     assert said(ownership.apply(ID, back, 14_000)) == words
@@ -592,7 +592,7 @@ def test_a_will_that_its_lost_gateway_was_about_to_publish_is_looked_for() -> No
     assert will.kept.begun_at_ms == 7
 
 
-def test_losing_and_expiring_publish_in_portions() -> None:
+def test_loss_and_expiry_publish_wills_in_batches() -> None:
     ownership = Ownership()
     large = Will("t", bytes(MOST_WILL_BYTES // 3), (), 5)
     for number in range(10):
@@ -610,8 +610,8 @@ def test_losing_and_expiring_publish_in_portions() -> None:
     assert [len(said(ownership.expire(5_000))) for _ in range(4)] == [3, 3, 3, 1]
 
 
-def test_stored_wills_are_the_state() -> None:
-    """A successor of the owner publishes what its records have, at its time."""
+def test_stored_wills_are_restored() -> None:
+    """The owner's successor publishes stored wills when they are due."""
     stored: dict[bytes, object] = {}
     ownership = Ownership()
     effects: list[Effect] = []

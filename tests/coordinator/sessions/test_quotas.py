@@ -1,4 +1,4 @@
-"""Quotas, as an owner decides them: who has a session may come back, who has none waits for room."""
+"""Session quotas: existing sessions may reconnect, and new ones need free capacity."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from coordinator.sessions.quotas import Quotas
 
 
 class Setting:
-    """One partition, and what others own."""
+    """One partition, and the session count of the others."""
 
     def __init__(self, sessions: int = 0, applications: int = 0) -> None:
         self.quotas = Quotas(sessions, applications)
@@ -32,7 +32,7 @@ class Setting:
     def connect(
         self, client_id: str, expiry: int = 60, type: str = DEVICE, clean: bool = False
     ) -> int | None:
-        """The reason code of a refusal; None for a grant, -1 while somebody else has to go first."""
+        """The reason code of a rejection; None for a grant, -1 while a takeover is pending."""
         self.number += 1
         event = ConnectRequested("gw1", "boot", f"c{self.number}", clean, expiry, 5, type, 0)
         effects = self.ownership.apply(client_id, event, 0, self.elsewhere)
@@ -43,7 +43,7 @@ class Setting:
         return own[0].reason_code if isinstance(own[0], Refused) else None
 
     def end(self, client_id: str) -> list[object]:
-        """Its connection ends; returns what others are told."""
+        """End the client's connection; returns the effects."""
         session = self.ownership.session(client_id)
         assert session is not None
         ended = ConnectionEnded("gw1", "boot", session.connection, None, 0)
@@ -51,13 +51,13 @@ class Setting:
         return [effect.answer for effect in effects if isinstance(effect, Answer)]
 
 
-def test_who_has_a_session_may_come_back_and_others_wait_for_room() -> None:
+def test_a_full_quota_admits_only_existing_sessions() -> None:
     setting = Setting(sessions=3)
     setting.elsewhere = Census(1)
     assert [setting.connect(client) for client in ("a", "b", "c")] == [None, None, 0x97]
     assert setting.ownership.census == Census(2)
     setting.end("a")
-    assert setting.connect("c") == 0x97  # it is offline, and there
+    assert setting.connect("c") == 0x97  # its offline session still counts
     assert setting.connect("a") is None
     assert setting.connect("a", clean=True) == -1  # a takeover
     [granted] = setting.end("a")
@@ -79,7 +79,7 @@ def test_applications_have_a_quota_of_their_own() -> None:
     assert setting.connect("c") is None
     setting.end("c")
     assert setting.connect("c", type=APPLICATION) == 0x97  # a DEVICE until now
-    assert setting.connect("c") is None  # and it has not lost its session by that
+    assert setting.connect("c") is None  # the rejection leaves its session intact
     setting.end("a")
     assert setting.connect("a", type=APPLICATION) is None
     setting.end("a")
@@ -89,7 +89,7 @@ def test_applications_have_a_quota_of_their_own() -> None:
     assert setting.connect("c", type=APPLICATION) is None
 
 
-def test_a_successor_counts_the_same() -> None:
+def test_a_successor_restores_the_session_count() -> None:
     setting = Setting()
     setting.connect("a", type=APPLICATION)
     setting.connect("b")
@@ -106,7 +106,7 @@ def test_a_successor_counts_the_same() -> None:
     assert successor.census == Census(2, 0)
 
 
-def test_what_stands_beside_the_offset() -> None:
+def test_the_session_count_round_trips_through_offset_metadata() -> None:
     census = Census(12, 3)
     assert encode(census) == "sessions=12 applications=3"
     assert decode(encode(census)) == census
@@ -116,5 +116,5 @@ def test_what_stands_beside_the_offset() -> None:
     "metadata",
     ["", "sessions=1", f"sessions={'9' * 5_000} applications=0", "sessions=-1 applications=0", "x" * 4_096],
 )
-def test_what_others_wrote_there_tells_of_none(metadata: str) -> None:
+def test_foreign_offset_metadata_counts_as_no_sessions(metadata: str) -> None:
     assert decode(metadata) == Census()

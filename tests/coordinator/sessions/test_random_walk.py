@@ -53,7 +53,7 @@ REMOVAL_DELAY_MS = 5_000
 
 @dataclass
 class Oracle:
-    """The client's session, told by the grants and ends alone."""
+    """A model of the client's session, derived only from grants and ends."""
 
     subscriptions: set[str] | None = None
     """None while there is no session."""
@@ -66,7 +66,7 @@ class Oracle:
     """The connection that an administrator has ended, with the session."""
 
     def granted(self, asked: ConnectRequested, now: int) -> set[str] | None:
-        """What the session is to be; None for a new one."""
+        """The expected session; None for a new one."""
         overdue = self.ended_at is not None and now >= self.ended_at + self.expiry * 1_000
         is_other = asked.client_type != self.client_type
         found = None if asked.clean_start or overdue or is_other else self.subscriptions
@@ -84,7 +84,7 @@ class Oracle:
             self.subscriptions = None
 
     def commanded(self, event: CommandGiven, session: SessionRecord | None) -> None:
-        """An administrator's word reaches the owner, which has this session."""
+        """An administrative command reaches the session's owner."""
         if session is None:
             return
         if event.action == CLEAR and session.state == CONNECTED:
@@ -96,7 +96,7 @@ class Oracle:
 
 
 class Wills:
-    """What becomes of wills, told by the ends of connections, the grants and the publishes alone."""
+    """A model of wills, derived only from connection ends, grants and publishes."""
 
     def __init__(self) -> None:
         self.published: Counter[str] = Counter()
@@ -106,18 +106,18 @@ class Wills:
         """Those whose client came back to its session in time."""
 
     def over(self, asked: ConnectRequested) -> None:
-        """A connection that was let in ends, and not by its client's DISCONNECT."""
+        """An accepted connection ends without a DISCONNECT from its client."""
         if asked.will is not None:
             self.wanted[asked.connection] = min(asked.will.delay, asked.expiry) > 0
 
     def publish(self, connection: str) -> None:
-        """One reaches the log of publishes."""
+        """A will reaches the publish log."""
         assert connection not in self.void
         self.published[connection] += 1
         assert self.published[connection] == 1
 
     def granted(self, session_present: bool) -> None:
-        """Whoever is let in comes after the wills of all before it, or these are never published."""
+        """The wills of earlier connections are published before a grant, or never."""
         for connection, waits in self.wanted.items():
             if not self.published[connection] and connection not in self.void:
                 assert waits
@@ -127,7 +127,7 @@ class Wills:
 
 @dataclass
 class Gateway:
-    """One life of a node."""
+    """One incarnation of a node."""
 
     node: str
     boot: str
@@ -135,7 +135,7 @@ class Gateway:
     live: dict[str, ConnectRequested] = field(default_factory=dict)
     lingering: set[str] = field(default_factory=set)
     publishing: dict[str, ConnectionEnded] = field(default_factory=dict)
-    """Connections whose will is on its way, and the end that is told then."""
+    """Connections whose will is in flight, and the end to report afterwards."""
     answers: deque[SessionAnswer] = field(default_factory=deque)
     disconnects: deque[DisconnectWanted] = field(default_factory=deque)
 
@@ -160,7 +160,7 @@ class World:
         self.removals: dict[str, int] = {}
 
     def step(self) -> None:
-        """Something happens."""
+        """Take one random step."""
         self.now += self.random.choice((0, 0, 100, 3_000))
         gateway = self.random.choice(list(self.gateways.values()))
         choices = [
@@ -189,7 +189,7 @@ class World:
         assert len(live) <= 1, live
 
     def connect(self, gateway: Gateway) -> None:
-        """A client connects; what its gateway has of it already ends first, as edge.gateway.sessions.clients does."""
+        """A client connects; its local connection ends first, as in edge.gateway.sessions.clients."""
         for connection in [*gateway.live, *gateway.asking]:
             self.end(gateway, connection)
         if gateway.publishing:
@@ -225,7 +225,7 @@ class World:
                 self.log.append(ApplicationProgress(connection, Progress(next(self.numbers))))
 
     def command(self, _gateway: Gateway) -> None:
-        """An administrator wants something."""
+        """An administrator sends a command."""
         if self.random.random() < 0.3:
             action = self.random.choice((DISCONNECT, CLEAR, CHANGE))
             made = (Subscription(f"f{self.random.randrange(4)}"),) if action == CHANGE else ()
@@ -257,7 +257,7 @@ class World:
             self.log.append(ConnectionEnded(gateway.node, gateway.boot, connection, None, self.now))
 
     def settle(self, gateway: Gateway, is_due: bool = True) -> None:
-        """A will's time has come, or it is left to its owner."""
+        """A will becomes due, or is left to its owner."""
         for connection in list(gateway.lingering)[:1]:
             gateway.lingering.discard(connection)
             ended = ConnectionEnded(gateway.node, gateway.boot, connection, None, self.now)
@@ -267,12 +267,12 @@ class World:
                 self.log.append(replace(ended, is_will_left=True))
 
     def begin(self, gateway: Gateway, ended: ConnectionEnded) -> None:
-        """A will is to be published: that is noted first."""
+        """Announce a will before publishing it."""
         self.log.append(WillBegun(ended.connection, self.now))
         gateway.publishing[ended.connection] = ended
 
     def publish(self, gateway: Gateway) -> None:
-        """A will reaches the log of publishes, or the end of its connection is told after that."""
+        """A will reaches the publish log, or its connection's end is reported afterwards."""
         for connection, ended in list(gateway.publishing.items())[:1]:
             if self.wills.published[connection]:
                 self.log.append(gateway.publishing.pop(connection))
@@ -283,7 +283,7 @@ class World:
                 self.wills.publish(connection)
 
     def give_up(self, gateway: Gateway) -> None:
-        """The gateway stood still, though not for so long that it is lost."""
+        """The gateway stalls, but not long enough to be lost."""
         for connection, asked in list(gateway.live.items()):
             del gateway.live[connection]
             self.wills.over(asked)
@@ -335,7 +335,7 @@ class World:
             self.apply()
 
     def notice(self) -> None:
-        """A gateway is found to be gone, and all that it got into the log is applied before that counts."""
+        """A gateway's loss is detected, and takes effect after all its logged events are applied."""
         while self.log:
             self.apply()
         process = self.dead.pop(0)
@@ -345,7 +345,7 @@ class World:
         self.take(self.owner.lose(process, self.now))
 
     def settle_down(self) -> None:
-        """Time enough for all that is under way."""
+        """Let everything in flight complete."""
         for _ in range(50):
             while self.log:
                 self.apply()
@@ -363,7 +363,7 @@ class World:
         self.take(self.owner.apply(ID, event, self.now))
 
     def foresee(self, event: SessionEvent) -> None:
-        """Tell the oracle."""
+        """Update the oracle."""
         session = self.owner.session(ID)
         if isinstance(event, CommandGiven):
             self.oracle.commanded(event, session)
@@ -401,7 +401,7 @@ class World:
             elif isinstance(effect, Disconnect):
                 self.gateways[effect.node].disconnects.append(effect.wanted)
             elif isinstance(effect, PublishWill):
-                # One that its gateway has published is found, for that was noted first.
+                # A will that its gateway published is found, because it was announced first.
                 if effect.kept.begun_at_ms is None or not self.wills.published[effect.kept.connection]:
                     self.wills.publish(effect.kept.connection)
             elif isinstance(effect, Answer):
@@ -419,11 +419,11 @@ class World:
 
 
 @pytest.mark.parametrize("seed", range(300))
-def test_a_walk(seed: int) -> None:
+def test_session_invariants_hold_on_a_random_walk(seed: int) -> None:
     world = World(seed)
     for _ in range(STEPS):
         world.step()
-    # Whatever has happened: who comes last gets in.
+    # The last client to connect is always accepted.
     world.leave(world.gateways["gw1"])
     world.settle_down()
     world.connect(world.gateways["gw1"])

@@ -30,15 +30,15 @@ def owed(offset: int, qos: int, filter: str = GROUP) -> Message:
         (1, 0, (), False),
     ],
 )
-def test_what_others_may_get(
+def test_only_redeliverable_messages_are_released(
     published: int, granted: int, sent: tuple[int, ...] | None, is_returned: bool
 ) -> None:
-    """QoS 2 that may have been sent is nobody else's [MQTT-4.8.2-5]."""
+    """A QoS 2 message that may have been sent goes to no other member [MQTT-4.8.2-5]."""
     release = Release("c", (Subscription(GROUP, granted),), sent)
     assert bool(list(returned_of(release, [owed(5, published)]))) is is_returned
 
 
-def test_only_messages_of_its_groups() -> None:
+def test_only_messages_of_the_members_groups_are_released() -> None:
     release = Release("c", (Subscription(GROUP, 1),), ())
     messages = [owed(1, 1, "t"), owed(2, 1), owed(3, 1, "$share/other/t")]
     assert [message.offset for message in returned_of(release, messages)] == [2]

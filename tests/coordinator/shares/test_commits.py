@@ -1,4 +1,4 @@
-"""A commit looks at the members once more: what was chosen for somebody who has left is taken back."""
+"""A commit rechecks the members, and rolls back deliveries to those that have left."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TOPICS = KafkaTopics("p")
 
 
 class Recorder:
-    """A producer that tells what it was asked."""
+    """A producer that records its calls."""
 
     def __init__(self) -> None:
         self.said: list[str] = []
@@ -91,7 +91,7 @@ def partition() -> DispatchedPartition:
 
 
 @pytest.mark.parametrize("news", ["left", "offline", "nothing"])
-def test_what_was_chosen_must_still_hold(
+def test_a_commit_revalidates_the_chosen_members(
     view: View, commit, recorder, partition: DispatchedPartition, news: str
 ) -> None:
     view.groups.put(joined("a"))
@@ -118,7 +118,7 @@ def test_what_was_chosen_must_still_hold(
     assert recorder.records[0] == ("p.msg.persisted", other.encode())
 
 
-def test_nobody_chosen_needs_no_second_look(
+def test_a_commit_without_chosen_members_skips_revalidation(
     commit, recorder, partition: DispatchedPartition, view: View
 ) -> None:
     view.groups.put(joined("a", online=False))

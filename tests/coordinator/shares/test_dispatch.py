@@ -1,4 +1,4 @@
-"""The pure core: who gets what, one rule after the other."""
+"""The dispatch rules, without I/O."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def member(name: str, qos: int = 2, *, lasting: bool = True, online: bool = True
 
 
 def planned(dispatch: Dispatch, *members: Member, nodes: Sequence[str] | None = None) -> list[Write]:
-    """What is decided, and committed."""
+    """Plan and commit; returns the writes."""
     writes = dispatch.plan(lambda _: members, nodes)
     dispatch.planned()
     return writes
@@ -66,8 +66,8 @@ def test_members_online_take_turns() -> None:
 
 
 @pytest.mark.parametrize("name", StrategyName)
-def test_a_strategy_chooses_among_those_that_are_here(name: StrategyName) -> None:
-    """Whoever is away, or whose gateway is, gets nothing, whatever the strategy would like best."""
+def test_a_strategy_chooses_among_online_members(name: StrategyName) -> None:
+    """No strategy may choose a member that is offline or whose gateway is unavailable."""
     away, lost, here = member("away", online=False), member("lost", node="x"), member("here", node="m")
     dispatch = Dispatch(strategies=Strategies(StrategyName.RANDOM, {"g": name}))
     for number in range(20):
@@ -75,7 +75,7 @@ def test_a_strategy_chooses_among_those_that_are_here(name: StrategyName) -> Non
     assert chosen(planned(dispatch, away, lost, here, nodes=["n", "m"])) == ["here"] * 20
 
 
-def test_a_strategy_knows_who_published_where() -> None:
+def test_a_strategy_sees_the_publisher_and_its_node() -> None:
     members = [member("a", node="n"), member("b", node="m"), member("c", node="m")]
     local = Dispatch(strategies=Strategies(StrategyName.LOCAL))
     by_client = Dispatch(strategies=Strategies(StrategyName.HASH_CLIENTID))
@@ -110,7 +110,7 @@ def test_sticky_moves_when_its_member_goes() -> None:
     assert next_of(*two) == moved
 
 
-def test_what_goes_into_a_session() -> None:
+def test_only_persistent_members_at_qos_above_0_get_session_deliveries() -> None:
     for qos, granted, lasting, into_session in (
         (1, 1, True, True), (2, 1, True, True), (0, 2, True, False), (2, 0, True, False), (2, 2, False, False)
     ):  # fmt: skip
@@ -119,7 +119,7 @@ def test_what_goes_into_a_session() -> None:
         assert write.is_into_session is into_session
 
 
-def test_nobody_online_parks_what_can_wait() -> None:
+def test_messages_are_parked_while_no_member_is_online() -> None:
     dispatch = taken(2)
     writes = planned(dispatch, member("a", online=False))
     assert [type(write) for write in writes] == [Mark, Park, Park]
@@ -132,33 +132,35 @@ def test_nobody_online_parks_what_can_wait() -> None:
     dispatch.take(4, b"", message(1, "0:4"))
     assert planned(dispatch) == []
     assert dispatch.take_dropped() == 1
-    # Somebody is back: nothing newer overtakes what is parked.
+    # A member reconnects: newer messages do not overtake parked ones.
     dispatch.take(5, b"", message(1, "0:5"))
     assert [type(write) for write in planned(dispatch, member("a"))] == [Park]
 
 
-def test_gateways_that_are_gone_get_nothing_while_there_is_another_way() -> None:
+def test_members_on_missing_gateways_are_the_last_resort() -> None:
     gone, here = member("gone", node="x", lasting=False), member("here")
     assert chosen(planned(taken(4), gone, here, nodes=["n"])) == ["here"] * 4
-    # A session that lasts has it until its client is back.
+    # A persistent session queues it until its client reconnects.
     assert chosen(planned(taken(1), gone, member("a", node="x"), nodes=["n"])) == ["a"]
     assert isinstance(planned(taken(1), gone, member("a", online=False), nodes=["n"])[-1], Park)
-    # Better than to nobody: it may be only that Kafka has not been asked yet.
+    # Better than dropping it: the list of gateways may be out of date.
     assert chosen(planned(taken(1), gone, nodes=["n"])) == ["gone"]
 
 
-def test_a_router_that_repeats_changes_nothing() -> None:
+def test_router_duplicates_are_dropped() -> None:
     dispatch = taken(3)
     for offset, source in enumerate(("0:1", "0:2", "1:0", "0:3"), 3):
         dispatch.take(offset, b"", message(source=source))
     assert len(planned(dispatch, member("a"))) == 5
     dispatch.take(0, b"", message(source="7:7"))  # read again after a rebalance
-    dispatch.take(7, b"", message(source=f"{SOURCES + 3}:1"))  # what comes back from a member is always new
+    dispatch.take(
+        7, b"", message(source=f"{SOURCES + 3}:1")
+    )  # a message released by a member is never a duplicate
     dispatch.take(8, b"", message(source=f"{SOURCES + 3}:1"))
     assert len(planned(dispatch, member("a"))) == 2
 
 
-def test_what_is_no_message_is_passed_over() -> None:
+def test_malformed_records_are_skipped() -> None:
     dispatch = Dispatch()
     dispatch.take(0, b"", [("topic", b"t"), ("id", b"0:0"), ("filter", f"$share/0/{PROBE_KEY}".encode())])
     assert dispatch.unreadable == 0
@@ -168,7 +170,7 @@ def test_what_is_no_message_is_passed_over() -> None:
     assert (dispatch.unreadable, dispatch.pending, dispatch.state.next_offset) == (3, [], 4)
 
 
-def test_parked_messages_are_given_out() -> None:
+def test_parked_messages_are_delivered() -> None:
     dispatch = taken(2)
     planned(dispatch, member("a", online=False))
     back = member("a")
@@ -184,10 +186,10 @@ def test_parked_messages_are_given_out() -> None:
     assert [write.sequence for write in (*first, *last) if isinstance(write, Deliver)] == [2, 3, 4]
 
 
-def test_who_gets_what_is_parked() -> None:
+def test_parked_messages_prefer_persistent_members() -> None:
     lasting, away, clean = member("a"), member("b", online=False), member("c", lasting=False)
     assert receiver([clean, away, lasting]) == lasting
-    assert receiver([clean, away]) is None  # It is kept for them who were owed it,
+    assert receiver([clean, away]) is None  # It is reserved for the persistent members,
     assert receiver([clean, member("d", qos=0)]) == clean  # unless none of them is left.
     assert receiver([member("x", node="x"), lasting], ["n"]) == lasting
     assert receiver([]) is None
@@ -199,18 +201,18 @@ def test_who_gets_what_is_parked() -> None:
     assert dispatch.give(G, [], None, is_last=True) == [Unpark(G, None), Mark(G, False)]
 
 
-def test_undone_it_is_as_if_nothing_was_asked() -> None:
+def test_undo_restores_the_committed_state() -> None:
     dispatch = taken(2)
     groups: Mapping[str, list[Member]] = {G: [member("a", online=False)]}
     assert len(dispatch.plan(lambda group: groups[group])) == 3
     dispatch.undo()
     assert (dispatch.state.sequence, dispatch.parked, len(dispatch.pending)) == (0, set(), 2)
     assert chosen(planned(dispatch, member("b"))) == ["b", "b"]
-    dispatch.undo()  # of what is committed: nothing
+    dispatch.undo()  # no effect after a commit
     assert dispatch.state.sequence == 2
 
 
-def test_portions(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_parked_messages_are_split_into_bounded_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     parked = [(number, SharedMessage(G, 1, b"x" * 10, [])) for number in range(7)]
     assert portions_of(parked) == [parked]
     assert portions_of([]) == [[]]

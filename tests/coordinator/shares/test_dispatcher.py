@@ -57,7 +57,7 @@ class Router:
 
 
 class Member:
-    """A client at the level of packets, which acknowledges only what it is told to."""
+    """A packet-level client with manual acknowledgements."""
 
     def __init__(self, raw: Raw, came: asyncio.Queue[str]) -> None:
         self.raw = raw
@@ -87,14 +87,14 @@ class Member:
             self._came.put_nowait(self.payloads[-1])
 
     async def leave(self, expiry: int | None = None) -> None:
-        """Say goodbye, and wait until the gateway has heard it."""
+        """Disconnect, and wait until the gateway has processed it."""
         self.raw.send("E000" if expiry is None else f"E00700 05 11 {expiry:08x}")
         assert self.serving is not None
         await asyncio.wait_for(self.serving, 60)
 
 
 class Members:
-    """Connects members; what any of them gets can be waited for."""
+    """Connects members and collects their messages."""
 
     def __init__(self) -> None:
         self.came: asyncio.Queue[str] = asyncio.Queue()
@@ -114,7 +114,7 @@ class Members:
                 member.serving.cancel()
 
     async def take(self, count: int) -> list[str]:
-        """The next so many, whoever got them."""
+        """The next messages, from any member."""
         async with asyncio.timeout(60):
             return [await self.came.get() for _ in range(count)]
 
@@ -155,7 +155,7 @@ async def test_each_message_goes_to_one_member(
             assert 45 <= len(member.payloads) <= 55
 
 
-async def test_members_offline(
+async def test_messages_wait_for_offline_members(
     two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
 ) -> None:
     """P06 without the router."""
@@ -179,7 +179,7 @@ async def test_members_offline(
 
 
 @pytest.mark.parametrize("lasting", [True, False])
-async def test_what_a_member_leaves_unacknowledged_goes_to_another(
+async def test_unacknowledged_messages_go_to_another_member(
     two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], lasting: bool
 ) -> None:
     members, a = Members(), unique("a")
@@ -210,7 +210,7 @@ async def test_qos_2_that_was_sent_goes_to_nobody_else(
             assert await members.take(5) == more
 
 
-async def test_another_dispatcher_goes_on(
+async def test_another_dispatcher_takes_over(
     start: Starting, router: Router, unique: Callable[[str], str]
 ) -> None:
     members = Members()
@@ -223,7 +223,7 @@ async def test_another_dispatcher_goes_on(
         assert await members.take(100) == more
 
 
-async def test_a_gateway_that_stood_still_cannot_say_that_a_member_is_gone(
+async def test_a_stalled_gateway_cannot_remove_a_member(
     two: tuple[MqttAddress, MqttAddress], router: Router, cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
     members, name = Members(), unique("a")

@@ -1,4 +1,4 @@
-"""Random walks: members come, go and end, the router repeats, dispatchers die; each message goes to one place, once."""
+"""Random walks with membership changes, router replays and dispatcher crashes."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class World:
         names = list(StrategyName)
         self.strategies = Strategies(names[seed % len(names)])
         self.log: list[tuple[bytes, str]] = []
-        """(value, group): what the router has written, repeats included."""
+        """(value, group) of the router's records, including duplicates."""
         self.written = 0
         self.members: dict[str, dict[str, Member]] = {group: {} for group in GROUPS}
         self.delivered: dict[str, list[tuple[str, str, int]]] = {}
@@ -57,7 +57,7 @@ class World:
         self.written += 1
 
     def repeat(self) -> None:
-        """The router's next life begins somewhere before."""
+        """The router restarts from an earlier offset."""
         self.log += self.log[-self.random.randrange(1, 40) :]
 
     def change_member(self) -> None:
@@ -88,7 +88,7 @@ class World:
                 return
             self.dispatch.given()
             if group in self.dispatch.parked:
-                return  # nothing newer before all of it
+                return  # nothing newer overtakes parked messages
         start = self.dispatch.state.next_offset
         for offset in range(start, min(start + self.random.randrange(6), len(self.log))):
             value, group = self.log[offset]
@@ -141,12 +141,12 @@ class World:
         assert handled == 2 * self.written
         assert {group for group in GROUPS if self.parked[group]} <= self.marks
         for (_, who), order in self.by_member.items():
-            # What was parked for others, who are gone for good, may come late to one without a lasting session.
+            # Messages parked for members that have left may reach a non-persistent member late.
             assert who == "c" or order == sorted(order)
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_each_message_goes_to_one_place_once(seed: int) -> None:
+def test_each_message_is_dispatched_exactly_once(seed: int) -> None:
     world = World(seed)
     for _ in range(400):
         step = world.random.random()

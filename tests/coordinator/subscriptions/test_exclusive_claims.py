@@ -1,4 +1,4 @@
-"""Claims as a pure machine over the log: never two holders, and every reader, early or late, of one mind."""
+"""The claim state machine: a filter never has two holders, and all readers of the log agree."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def read_all(claims: ExclusiveClaims, records: list[Record]) -> ExclusiveClaims:
     return claims
 
 
-def test_the_first_holds_it_until_its_end() -> None:
+def test_the_first_claim_holds_until_it_is_released() -> None:
     claims = ExclusiveClaims()
     log = [
         ("a", CLAIMED),
@@ -40,7 +40,7 @@ def test_the_first_holds_it_until_its_end() -> None:
     assert [read_all(claims, [record]).holder(FILTER) for record in log] == [*"aaaaa", None, "b"]
 
 
-def test_other_filters_are_none_of_its_business() -> None:
+def test_other_filters_are_ignored() -> None:
     claims = ExclusiveClaims()
     claims.read("a", "a", HELD)
     claims.read("a", "$share/g/a", HELD)
@@ -48,7 +48,7 @@ def test_other_filters_are_none_of_its_business() -> None:
 
 
 class Node:
-    """A gateway: what it has read, and its clients' wishes."""
+    """A gateway's view of the log, and its clients' requests."""
 
     def __init__(self) -> None:
         self.claims = ExclusiveClaims()
@@ -120,7 +120,7 @@ class Cluster(RuleBasedStateMachine):
         holders = {node.claims.holder(FILTER) for node in self.nodes}
         expected: set[str | None] = {*self.holding} or {None}
         assert holders == expected
-        for tombstones in (True, False):  # who starts later, on a log that was compacted, agrees
+        for tombstones in (True, False):  # a later reader of the compacted log agrees
             last = {client: at for at, (client, _) in enumerate(self.log)}
             rest = [self.log[at] for at in sorted(last.values()) if tombstones or self.log[at][1] is not None]
             assert {read_all(ExclusiveClaims(), rest).holder(FILTER)} == expected
@@ -134,7 +134,7 @@ TestCluster = Cluster.TestCase
 
 
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from([CLAIMED, HELD, None]))))
-def test_all_who_read_the_same_say_the_same(records: list[Record]) -> None:
+def test_readers_of_the_same_log_agree_on_the_holder(records: list[Record]) -> None:
     whole = read_all(ExclusiveClaims(), records)
     parts = ExclusiveClaims()
     for record in records:

@@ -12,7 +12,7 @@ def record(client_id: str, online: bool = True, group: str | None = "g") -> Subs
     return SubscriptionRecord(client_id, "a/+", "n", 1, group, kind=DEVICE_KIND, online=online)
 
 
-def test_members_join_go_and_leave() -> None:
+def test_members_join_go_offline_and_leave() -> None:
     groups = ShareGroups()
     groups.put(record("a"))
     groups.put(record("b"))
@@ -31,7 +31,7 @@ def test_members_join_go_and_leave() -> None:
     assert groups.members(G) == ()
 
 
-def test_applications_are_no_members() -> None:
+def test_applications_are_not_members() -> None:
     groups = ShareGroups()
     groups.put(SubscriptionRecord("a", "a/+", "n", 1, "g"))
     groups.put(SubscriptionRecord("a", "a/+", "n", 1, "g", kind=APPLICATION_KIND, target="a.slw"))

@@ -13,7 +13,7 @@ one_bucket = patch("coordinator.subscriptions.locations._BUCKETS", 1)
 
 
 @given(st.lists(st.tuples(KEYS, st.sampled_from([None, *LOCATIONS]))))
-def test_it_agrees_with_a_dictionary(changes):
+def test_the_index_agrees_with_a_dictionary(changes):
     with one_bucket:
         index, expected = Locations(), {}
         for key, location in changes:

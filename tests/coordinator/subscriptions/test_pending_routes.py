@@ -26,7 +26,7 @@ def test_agrees_with_a_plain_model(steps: list[tuple[str, int, Any, Any]], topic
     fresh, rows = PendingRoutes(), []
     for offset, (what, partition, subject, target) in enumerate(steps):
         if what == "add":
-            # One filter stands in one partition only, as subscription_partition has it.
+            # Each filter is in one partition, as with subscription_partition.
             place = hash(subject) % 2
             kind, node = target
             fresh.add(place, offset, subject, node, kind)
@@ -39,13 +39,13 @@ def test_agrees_with_a_plain_model(steps: list[tuple[str, int, Any, Any]], topic
         else:
             fresh.prune(partition, subject)
             rows = [row for row in rows if row[0] != partition or row[1] >= subject]
-        before = fresh.header(topic, qos)  # What it remembers must not outlive the next step.
+        before = fresh.header(topic, qos)  # Cached matches must not outlive the next step.
         assert before == (routes_header(now) if (now := fresh.match(topic, qos)) else None)
     hits = {RouteHit(filter, node, kind) for _, _, filter, node, kind in rows}
     taken = {hit for hit in hits if matches(hit.filter, topic) and takes(hit.kind, qos)}
     found = fresh.match(topic, qos)
     assert len(found) == len(set(found))
-    # Where a gateway gets all messages of a filter, that it gets those of QoS 0 needs not be said.
+    # A gateway's route for all messages of a filter makes its QoS 0 route redundant.
     assert set(found) == {
         hit for hit in taken if hit.kind != NODE0 or RouteHit(hit.filter, hit.node, NODE) not in hits
     }

@@ -1,4 +1,4 @@
-"""The tail and the barrier on a real Kafka: what entered is released only after the log's end as it was then."""
+"""The tail and the barrier on a real Kafka: an item waits for the log's end offset at its entry."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ async def test_a_node_is_notified_of_its_own_subscriptions_only(cluster: Cluster
     await setting.stop()
 
 
-async def test_what_ends_or_becomes_another_kind_is_no_longer_routed_to_the_client_itself(
+async def test_an_ended_or_clean_subscription_loses_its_device_route(
     cluster: Cluster,
 ) -> None:
     setting = Setting(cluster)
@@ -174,7 +174,7 @@ async def test_what_ends_or_becomes_another_kind_is_no_longer_routed_to_the_clie
     await setting.stop()
 
 
-async def test_poison_is_counted_and_passed_over(cluster: Cluster) -> None:
+async def test_poison_records_are_counted_and_skipped(cluster: Cluster) -> None:
     setting = Setting(cluster)
     for key, value in (
         (b"no separator", b"{}"),

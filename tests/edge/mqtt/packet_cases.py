@@ -63,7 +63,7 @@ class MalformedCase:
 
     @property
     def marks(self) -> list[pytest.MarkDecorator]:
-        """For a test that shows what becomes of it."""
+        """The case as a test parameter."""
         ids = {edition: ids for edition, ids in (("v3", self.v3), ("v5", self.v5)) if ids}
         return [pytest.mark.mqtt(**ids)] if ids else []
 

@@ -54,7 +54,7 @@ def receive(client: ClientConnection, *packets: Packet) -> list[object]:
     return list(client.events_received())
 
 
-def test_the_keep_alive_begins_with_the_connection_whatever_the_clock_says() -> None:
+def test_keep_alive_starts_with_the_connection_at_any_clock_value() -> None:
     client = ClientConnection(Connect("c", V5, keep_alive=10), now=1_000.0)
     client.data_to_send()
     client.receive_data(packet_bytes(ConnAck(), V5), 1_001.0)
@@ -62,7 +62,7 @@ def test_the_keep_alive_begins_with_the_connection_whatever_the_clock_says() -> 
 
 
 @pytest.mark.parametrize("version", ProtocolVersion)
-def test_everything_with_a_server(version: ProtocolVersion) -> None:
+def test_a_full_exchange_with_a_server(version: ProtocolVersion) -> None:
     pair = ConnectionPair(Connect("c", version))
     client, server = pair.client, pair.server
     assert [client.publish("a", bytes((qos,)), qos) for qos in range(3)] == [DeliveryOutcome.SENT] * 3
@@ -114,7 +114,7 @@ def test_refused_in_v5() -> None:
 
 
 @pytest.mark.mqtt(v5="3.1.2-21 3.2.2-11 3.2.2-15 3.2.2-21")
-def test_what_connack_says_is_kept_to() -> None:
+def test_connack_limits_are_obeyed() -> None:
     properties = Properties(receive_maximum=1, maximum_packet_size=20, maximum_qos=1, server_keep_alive=10)
     client = connected_client(connack=ConnAck(properties=properties))
     assert client.publish("a", b"1", 1) is DeliveryOutcome.SENT
@@ -125,7 +125,7 @@ def test_what_connack_says_is_kept_to() -> None:
     assert client.deadline() == 10.0
 
 
-def test_completion_tells_which_message() -> None:
+def test_completion_identifies_the_message() -> None:
     client = connected_client()
     message = OutgoingMessage("a", b"x", tag="mine")
     client.deliver(message, 1)
@@ -173,7 +173,7 @@ def test_packet_identifiers_are_shared_by_all_requests() -> None:
     assert receive(client, UnsubAck(3, (0,)), UnsubAck(9, (0,))) == [UnsubAckReceived(UnsubAck(3, (0,)))]
 
 
-def test_limits_for_the_server() -> None:
+def test_a_server_that_exceeds_the_clients_limits_is_disconnected() -> None:
     wanted = Properties(receive_maximum=1, maximum_packet_size=30, topic_alias_maximum=1)
     connect = Connect("c", V5, properties=wanted)
     two = [Publish("a", qos=1, packet_id=n) for n in (1, 2)]
@@ -194,7 +194,7 @@ def test_limits_for_the_server() -> None:
     [Auth(R.CONTINUE_AUTHENTICATION, Properties(authentication_method="S")), ConnAck()],
     ids=repr,
 )
-def test_unasked_packets(packet: Packet) -> None:
+def test_unsolicited_packets_are_protocol_errors(packet: Packet) -> None:
     event = receive(connected_client(), packet)[-1]
     assert isinstance(event, ConnectionEnded)
     assert event.reason_code == R.PROTOCOL_ERROR
@@ -212,7 +212,7 @@ def test_disconnect_by_the_server() -> None:
     assert event.reason_code == R.PROTOCOL_ERROR
 
 
-def test_authentication() -> None:
+def test_auth_packets_are_exchanged() -> None:
     question = Auth(
         R.CONTINUE_AUTHENTICATION, Properties(authentication_method="S", authentication_data=b"q")
     )
@@ -224,7 +224,7 @@ def test_authentication() -> None:
 
 
 @pytest.mark.mqtt(v5="3.2.2-4 3.2.2-5")
-def test_sessions() -> None:
+def test_session_state_follows_session_present() -> None:
     pair = ConnectionPair(Connect("c", V5))
     pair.client.publish("a", b"x", 1)
     pair.client.data_to_send()

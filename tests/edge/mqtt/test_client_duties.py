@@ -35,7 +35,7 @@ def test_connect_comes_first_and_nothing_before_its_answer(version: ProtocolVers
 
 @pytest.mark.mqtt(v3="4.5.0-2 4.6.0-2 4.6.0-3", v5="4.5.0-2 4.6.0-2 4.6.0-3")
 @each_version
-def test_all_that_comes_is_acknowledged_in_its_order(version: ProtocolVersion) -> None:
+def test_publishes_are_acknowledged_in_order(version: ProtocolVersion) -> None:
     client = connected_client(Connect("c", version), limits=ClientLimits(confirms_at_once=True))
     order = [(5, 1), (3, 2), (9, 1), (4, 2), (1, 1), (2, 2)]
     for packet_id, qos in order:
@@ -58,7 +58,7 @@ def test_pubrels_follow_the_order_of_pubrecs(version: ProtocolVersion) -> None:
 
 @pytest.mark.mqtt(v3="2.3.1-3 3.3.1-1 4.4.0-1 4.6.0-1", v5="3.3.1-1 4.4.0-1 4.6.0-1")
 @each_version
-def test_what_is_sent_again_keeps_its_order(version: ProtocolVersion) -> None:
+def test_retransmissions_keep_their_order(version: ProtocolVersion) -> None:
     first = connected_client(Connect("c", version, clean_start=False))
     for number in range(6):
         first.publish("a", b"%d" % number, 1 + number % 2)
@@ -72,7 +72,7 @@ def test_what_is_sent_again_keeps_its_order(version: ProtocolVersion) -> None:
 
 
 @pytest.mark.mqtt(v5="3.2.2-14")
-def test_it_retains_nothing_where_nothing_is_retained() -> None:
+def test_retain_is_not_sent_when_unavailable() -> None:
     client = connected_client(connack=ConnAck(properties=Properties(retain_available=0)))
     with pytest.raises(LocalProtocolError):
         client.publish("a", retain=True)
@@ -82,8 +82,8 @@ def test_it_retains_nothing_where_nothing_is_retained() -> None:
 
 @pytest.mark.mqtt(v5="3.2.2-17 3.2.2-18 3.3.2-9")
 @pytest.mark.parametrize("maximum", [None, 5])
-def test_it_sends_no_aliases(maximum: int | None) -> None:
-    """Whatever the server accepts; what a message brings along belongs to the connection that it came by."""
+def test_the_client_sends_no_aliases(maximum: int | None) -> None:
+    """Even if the server allows them; a message's alias belongs to the connection that it arrived on."""
     client = connected_client(connack=ConnAck(properties=Properties(topic_alias_maximum=maximum)))
     client.publish("a", properties=Properties(topic_alias=6))
     [packet] = read_all(client.data_to_send(), V5)
@@ -92,7 +92,7 @@ def test_it_sends_no_aliases(maximum: int | None) -> None:
 
 
 @pytest.mark.mqtt(v5="3.3.2-10")
-def test_it_accepts_all_aliases_that_it_allows_and_no_more() -> None:
+def test_the_client_accepts_aliases_up_to_its_maximum() -> None:
     client = connected_client(Connect("c", V5, properties=Properties(topic_alias_maximum=3)))
     for alias in (1, 2, 3, 4):
         client.receive_data(packet_bytes(Publish(f"t{alias}", properties=Properties(topic_alias=alias))), 1.0)
@@ -114,7 +114,7 @@ def test_the_servers_receive_maximum_holds_back_publishes_alone() -> None:
 
 
 @pytest.mark.mqtt(v5="4.12.0-3 4.12.0-7 4.12.1-1 3.15.2-1")
-def test_it_authenticates_with_the_method_of_its_connect() -> None:
+def test_the_client_authenticates_with_the_method_of_its_connect() -> None:
     more, again = ReasonCode.CONTINUE_AUTHENTICATION, ReasonCode.RE_AUTHENTICATE
     with pytest.raises(LocalProtocolError):
         connected_client().authenticate(more, METHOD)

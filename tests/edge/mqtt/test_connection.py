@@ -53,7 +53,7 @@ def after_connack(server: ServerConnection) -> bytes:
 class TestFromThePeer:
     @pytest.mark.mqtt(v3="2.3.1-6 3.3.4-1 4.3.2-2 4.3.3-2", v5="2.2.1-5 3.3.4-1 4.3.2-4 4.3.3-8 4.3.3-11")
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_each_qos(self, version: ProtocolVersion) -> None:
+    def test_inbound_flow_at_each_qos(self, version: ProtocolVersion) -> None:
         server = connected_server(version)
         packets = [Publish("a", b"0"), Publish("a", b"1", 1, packet_id=1), Publish("a", b"2", 2, packet_id=2)]
         assert receive(server, *packets) == [PublishReceived(packet) for packet in packets]
@@ -67,7 +67,7 @@ class TestFromThePeer:
 
     @pytest.mark.mqtt(v3="4.3.3-2", v5="4.3.3-10 4.3.3-12")
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_qos_2_again_is_one_message(self, version: ProtocolVersion) -> None:
+    def test_a_resent_qos_2_publish_is_delivered_once(self, version: ProtocolVersion) -> None:
         server = connected_server(version)
         publish, again = Publish("a", b"2", 2, packet_id=2), Publish("a", b"2", 2, dup=True, packet_id=2)
         assert len(receive(server, publish)) == 1
@@ -81,7 +81,7 @@ class TestFromThePeer:
 
     @pytest.mark.mqtt(v3="4.3.2-2", v5="4.3.2-5")
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_qos_1_again_while_it_waits_is_the_same_message(self, version: ProtocolVersion) -> None:
+    def test_a_resent_unconfirmed_qos_1_publish_is_delivered_once(self, version: ProtocolVersion) -> None:
         server = connected_server(version)
         again = Publish("a", b"1", 1, dup=True, packet_id=1)
         assert len(receive(server, Publish("a", b"1", 1, packet_id=1), again)) == 1
@@ -111,7 +111,7 @@ class TestFromThePeer:
         assert sent(server) == bytes.fromhex("50 02 1234 70 02 1234" + answer)
         assert not server.close_wanted
 
-    def test_pubrel_before_pubrec(self) -> None:
+    def test_pubrel_before_pubrec_is_a_protocol_error(self) -> None:
         server = connected_server(V311)
         assert receive(server, Publish("a", qos=2, packet_id=1), PubRel(1))[1:] == [
             ConnectionEnded(0x82, True)
@@ -131,7 +131,7 @@ class TestFromThePeer:
         assert (sent(server), server.close_wanted) == (b"", True)
         assert server.events_received() == [ConnectionEnded(R.NOT_AUTHORIZED, True)]
 
-    def test_confirming_what_does_not_wait_is_our_fault(self) -> None:
+    def test_confirming_an_unknown_publish_is_a_local_error(self) -> None:
         server = connected_server(V5)
         with pytest.raises(LocalProtocolError):
             server.confirm_publish(1)
@@ -152,7 +152,7 @@ class TestFromThePeer:
         assert receive(again, Publish("a", qos=2, dup=True, packet_id=2)) == []
         assert sent(again) == bytes.fromhex("50 02 0002")
 
-    def test_confirming_what_an_earlier_connection_brought_waits_until_it_comes_again(self) -> None:
+    def test_confirming_an_earlier_connections_publish_waits_for_its_resend(self) -> None:
         former = connected_server(V5)
         receive(former, Publish("a", qos=1, packet_id=1), Publish("a", qos=1, packet_id=2))
         former.receive_eof(2.0)
@@ -179,7 +179,7 @@ class TestFromThePeer:
         assert server.session.inbound.get(3) is None
 
     @pytest.mark.mqtt(v5="4.3.3-9")
-    def test_receive_maximum_frees_with_each_end_and_repetitions_are_free(self) -> None:
+    def test_receive_maximum_excludes_completed_and_resent_publishes(self) -> None:
         server = connected_server(V5, ServerLimits(receive_maximum=1))
         for round_ in range(3):
             assert len(receive(server, Publish("a", qos=1, packet_id=1), Publish("b"))) == 2, round_
@@ -203,7 +203,7 @@ class TestTopicAlias:
         return Publish(topic, **more, properties=Properties(topic_alias=alias, content_type="t"))
 
     @pytest.mark.mqtt(v5="3.3.2-12")
-    def test_remapped(self) -> None:  # M37 (d); all up to our maximum
+    def test_an_alias_can_be_remapped(self) -> None:  # M37 (d); all up to our maximum
         server = connected_server(V5)
         events = receive(
             server, self.publish("a", 1), self.publish("b", 1), self.publish("", 1), self.publish("c", 10)
@@ -217,10 +217,10 @@ class TestTopicAlias:
             ("", 1, R.PROTOCOL_ERROR),  # M37 (c)
         ],
     )
-    def test_bad(self, topic: str, alias: int, reason: R) -> None:
+    def test_an_invalid_alias_closes_the_connection(self, topic: str, alias: int, reason: R) -> None:
         assert receive(connected_server(V5), self.publish(topic, alias)) == [ConnectionEnded(reason, True)]
 
-    def test_switched_off(self) -> None:
+    def test_aliases_are_rejected_when_disabled(self) -> None:
         server = connected_server(V5, ServerLimits(topic_alias_maximum=0))
         assert receive(server, self.publish("a", 1)) == [ConnectionEnded(R.TOPIC_ALIAS_INVALID, True)]
 
@@ -232,7 +232,7 @@ class TestTopicAlias:
         assert receive(again, self.publish("", 1)) == [ConnectionEnded(R.PROTOCOL_ERROR, True)]
 
     @pytest.mark.mqtt(v5="3.3.4-6")
-    def test_subscription_identifiers_are_the_servers(self) -> None:  # [MQTT-3.3.4-6]
+    def test_a_client_may_not_publish_subscription_identifiers(self) -> None:  # [MQTT-3.3.4-6]
         packet = Publish("a", properties=Properties(subscription_identifiers=(1,)))
         assert receive(connected_server(V5), packet) == [ConnectionEnded(R.PROTOCOL_ERROR, True)]
 
@@ -249,7 +249,7 @@ class TestToThePeer:
             (V5, "30 07 000161 02 0B09 78  33 07 000161 0001 00 78  34 07 000161 0002 00 78"),
         ],
     )
-    def test_each_qos(self, version: ProtocolVersion, frames: str) -> None:
+    def test_outbound_flow_at_each_qos(self, version: ProtocolVersion, frames: str) -> None:
         server = connected_server(version)
         assert server.deliver(MESSAGE, 0, False, (9,)) is DeliveryOutcome.SENT
         assert server.deliver(MESSAGE, 1, True) is DeliveryOutcome.SENT
@@ -276,7 +276,7 @@ class TestToThePeer:
         assert read_all([head, tail], V311) == [Publish("a", bytes(50_000), 1, packet_id=1)]
 
     @pytest.mark.mqtt(v5="3.3.4-9 4.9.0-2")
-    def test_window(self) -> None:  # M35 (a)
+    def test_receive_maximum_limits_deliveries_in_flight(self) -> None:  # M35 (a)
         server = v5_server(receive_maximum=2)
         had_room = server.has_room
         outcomes = [server.deliver(MESSAGE, 1 + n % 2) for n in range(6)]
@@ -320,14 +320,14 @@ class TestToThePeer:
         with_words = OutgoingMessage("a", bytes(largest), Properties(content_type="text"))
         assert server.deliver(with_words, qos) is DeliveryOutcome.DROPPED_TOO_LARGE
 
-    def test_closed(self) -> None:
+    def test_deliveries_on_a_closed_connection_are_dropped(self) -> None:
         server = connected_server(V5)
         server.receive_eof(1.0)
         assert server.deliver(MESSAGE, 1) is DeliveryOutcome.DROPPED_CLOSED
         assert ServerConnection(LIMITS).deliver(MESSAGE, 0) is DeliveryOutcome.DROPPED_CLOSED
 
     @pytest.mark.mqtt(v5="3.3.2-5 3.3.2-6")
-    def test_expiry(self) -> None:
+    def test_expired_queued_messages_are_dropped(self) -> None:
         message = OutgoingMessage("a", b"x", Properties(message_expiry_interval=9), expires_at=10.0)
         server = v5_server(receive_maximum=1)
         assert server.deliver(message, 0, now=8.5) is DeliveryOutcome.SENT
@@ -339,7 +339,7 @@ class TestToThePeer:
         assert server.deliver(message, 1, now=9.0) is DeliveryOutcome.QUEUED
         assert server.deliver(MESSAGE, 1, now=9.0) is DeliveryOutcome.QUEUED
         server.data_to_send()
-        server.receive_data(packet_bytes(PubAck(1)), 10.5)  # M21: what is under way ends as always
+        server.receive_data(packet_bytes(PubAck(1)), 10.5)  # M21: a delivery in flight completes normally
         assert server.events_received() == [
             DeliveryCompleted(1, message),
             DeliveryDropped(message, DeliveryOutcome.DROPPED_EXPIRED),
@@ -352,7 +352,9 @@ class TestAcknowledgements:
     @pytest.mark.parametrize(
         ("qos", "answer"), [(2, PubAck(1)), (1, PubRec(1)), (2, PubComp(1)), (1, PubComp(1))]
     )
-    def test_of_the_wrong_type(self, qos: int, answer: PubAck) -> None:  # M33
+    def test_the_wrong_acknowledgement_type_is_a_protocol_error(
+        self, qos: int, answer: PubAck
+    ) -> None:  # M33
         server = connected_server(V5)
         server.deliver(MESSAGE, qos)
         assert receive(server, answer) == [ConnectionEnded(R.PROTOCOL_ERROR, True)]
@@ -360,7 +362,9 @@ class TestAcknowledgements:
         assert after_connack(again) == packet_bytes(Publish("a", b"x", qos, dup=True, packet_id=1))
 
     @pytest.mark.parametrize(("version", "answer"), [(V5, "62 03 0007 92"), (V311, "62 02 0007")])
-    def test_of_unknown_identifiers(self, version: ProtocolVersion, answer: str) -> None:
+    def test_acknowledgements_of_unknown_identifiers_are_tolerated(
+        self, version: ProtocolVersion, answer: str
+    ) -> None:
         server = connected_server(version)
         assert receive(server, PubAck(7), PubComp(7), PubRec(7)) == []
         assert sent(server) == bytes.fromhex(answer)
@@ -377,7 +381,7 @@ class TestResumption:
         v5="3.3.1-1 4.3.2-3 4.3.3-3 4.3.3-5 4.3.3-6 4.4.0-1",
     )
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_each_stage(self, version: ProtocolVersion) -> None:  # M32
+    def test_each_flow_resumes_at_its_stage(self, version: ProtocolVersion) -> None:  # M32
         server = connected_server(version)
         for qos in (1, 2, 2, 1):
             server.deliver(MESSAGE, qos)
@@ -393,7 +397,7 @@ class TestResumption:
         receive(again, PubAck(1), PubRec(2), PubComp(3), PubComp(2), PubAck(4))
         assert again.in_flight == 0
 
-    def test_smaller_window(self) -> None:  # M35 (b)
+    def test_resends_obey_a_smaller_window(self) -> None:  # M35 (b)
         server = v5_server(receive_maximum=2)
         for _ in range(3):
             server.deliver(MESSAGE, 1)
@@ -406,7 +410,7 @@ class TestResumption:
         assert read_all(again.data_to_send(), V5) == [Publish("a", b"x", 1, packet_id=3)]
 
     @pytest.mark.mqtt(v5="3.1.2-25")
-    def test_smaller_packets(self) -> None:  # M21, third run
+    def test_resends_above_a_smaller_packet_limit_are_dropped(self) -> None:  # M21, third run
         server = v5_server(receive_maximum=1)
         large, small = OutgoingMessage("a", bytes(1024)), OutgoingMessage("a", bytes(10))
         for message in (large, large, small):
@@ -417,7 +421,7 @@ class TestResumption:
         assert (again.in_flight, again.queued) == (1, 0)
 
     @pytest.mark.mqtt(v5="4.3.3-7")
-    def test_expired_under_way_is_sent_again(self) -> None:  # M21, second run
+    def test_an_expired_message_in_flight_is_resent(self) -> None:  # M21, second run
         server = connected_server(V5)
         message = OutgoingMessage("a", b"x", expires_at=2.0)
         server.deliver(message, 2, now=1.0)

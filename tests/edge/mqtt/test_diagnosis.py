@@ -59,8 +59,8 @@ def server_for(**asked: int) -> ServerConnection:
 
 @each
 @pytest.mark.parametrize("words", [REASON_STRING, USER_PROPERTIES], ids=["reason string", "user properties"])
-def test_where_there_is_no_room(bare: Packet, words: Properties) -> None:
-    """Whole where it just fits, bare where one byte is missing, and not at all where even that is too large."""
+def test_diagnostics_are_omitted_to_fit_the_packet_limit(bare: Packet, words: Properties) -> None:
+    """Complete if it just fits, stripped if one byte too large, and dropped if still too large."""
     explained = replace(bare, properties=words)  # type: ignore[arg-type]
     whole, short = write_packet(explained, V5), write_packet(bare, V5)
     for maximum, expected in ((len(whole), whole), (len(whole) - 1, short), (len(short) - 1, b"")):
@@ -72,8 +72,8 @@ def test_where_there_is_no_room(bare: Packet, words: Properties) -> None:
 @pytest.mark.mqtt(v5="3.1.2-29")
 @pytest.mark.parametrize("bare", [*BARE.values(), Publish("a")], ids=lambda packet: type(packet).__name__)
 @pytest.mark.parametrize("words", [REASON_STRING, USER_PROPERTIES], ids=["reason string", "user properties"])
-def test_where_they_are_not_wanted(bare: Packet, words: Properties) -> None:
-    """Only CONNACK, PUBLISH and DISCONNECT have them all the same."""
+def test_diagnostics_are_omitted_if_the_client_declines_them(bare: Packet, words: Properties) -> None:
+    """Only CONNACK, PUBLISH and DISCONNECT keep them."""
     if isinstance(bare, Publish) and words is REASON_STRING:
         return  # it has none
     explained = replace(bare, properties=words)  # type: ignore[arg-type]

@@ -87,7 +87,7 @@ def ended_with(server: ServerConnection) -> list[Any]:
 
 
 @pytest.mark.parametrize(("packets", "reason"), [case[1:] for case in SENT], ids=[case[0] for case in SENT])
-def test_the_clients_fault(packets: list[Packet | str], reason: R) -> None:
+def test_protocol_violations_get_their_reason_code(packets: list[Packet | str], reason: R) -> None:
     server = connected_server(V5, LIMITS)
     for packet in packets:
         data = bytes.fromhex(packet) if isinstance(packet, str) else packet_bytes(packet)
@@ -96,7 +96,7 @@ def test_the_clients_fault(packets: list[Packet | str], reason: R) -> None:
 
 
 @pytest.mark.parametrize("version", [V311, V5])
-def test_silence(version: ProtocolVersion) -> None:
+def test_a_keep_alive_timeout_gets_its_reason_code(version: ProtocolVersion) -> None:
     server = connected_server(version, LIMITS, Connect("c", version, keep_alive=10))
     server.handle_timeout(14.9)
     assert not server.close_wanted
@@ -115,7 +115,7 @@ def test_silence(version: ProtocolVersion) -> None:
         R.ADMINISTRATIVE_ACTION,
     ],
 )
-def test_our_wish(reason: R) -> None:
+def test_a_server_disconnect_sends_its_reason_only_in_v5(reason: R) -> None:
     for version, told in ((V5, [reason]), (V311, [])):
         server = connected_server(version)
         server.disconnect(reason)
@@ -125,14 +125,14 @@ def test_our_wish(reason: R) -> None:
 @pytest.mark.parametrize(
     "packet", [Subscribe(1, (Subscription("a"),)), Auth(R.RE_AUTHENTICATE, method("S")), PubComp(1)], ids=repr
 )
-def test_before_connect_nothing_is_said(packet: Packet) -> None:
+def test_nothing_is_sent_before_connect(packet: Packet) -> None:
     """No protocol version has been negotiated for a response."""
     server = ServerConnection(LIMITS, 0.0)
     server.receive_data(packet_bytes(packet), 0.0)
     assert ended_with(server) == [R.PROTOCOL_ERROR]
 
 
-def test_an_authentication_method_that_we_do_not_have() -> None:
+def test_an_unsupported_authentication_method_is_rejected() -> None:
     """CONNACK 0x8C, with nothing of the exchange in it, and the end [MQTT-4.12.0-1]."""
     properties = Properties(authentication_method="SCRAM-SHA-1", authentication_data=b"\0")
     server = ServerConnection(LIMITS, 0.0)

@@ -1,4 +1,4 @@
-"""After the end of a connection nothing comes and nothing goes; and what an end of something else leaves alone."""
+"""A closed connection sends and processes nothing; unsubscribing and expiry leave open flows intact."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ def test_plain_client_ids_are_accepted(version: ProtocolVersion) -> None:
 
 @pytest.mark.mqtt(v3="3.10.4-3", v5="3.10.4-3")
 @each_version
-def test_unsubscribing_leaves_deliveries_under_way_alone(version: ProtocolVersion) -> None:
+def test_unsubscribing_keeps_deliveries_in_flight(version: ProtocolVersion) -> None:
     server, message = connected_server(version), OutgoingMessage("a", b"x")
     server.deliver(message, 2)
     server.receive_data(packet_bytes(Unsubscribe(9, ("a",)), version), 1.0)
@@ -147,7 +147,7 @@ def test_an_expired_message_is_acknowledged_to_the_end() -> None:
 
 
 @pytest.mark.mqtt(v5="4.4.0-2")
-def test_what_was_refused_is_not_sent_again() -> None:
+def test_a_rejected_message_is_not_resent() -> None:
     server = connected_server(V5)
     server.deliver(OutgoingMessage("a"), 1)
     server.deliver(OutgoingMessage("b"), 2)
@@ -183,7 +183,7 @@ def test_a_quota_holds_back_publishes_alone(quota: int) -> None:
 
 
 @pytest.mark.mqtt(v5="4.12.0-4 4.13.2-1")
-def test_a_rejection_during_authentication_ends_it() -> None:
+def test_a_rejection_during_authentication_closes_the_connection() -> None:
     server = asking_server(V5, Connect("c", V5, properties=METHOD))
     server.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, b"who are you?")
     server.data_to_send()
@@ -194,7 +194,7 @@ def test_a_rejection_during_authentication_ends_it() -> None:
 
 
 @pytest.mark.mqtt(v5="4.12.1-2 4.13.2-1")
-def test_authenticating_again_in_vain_ends_it() -> None:
+def test_failed_reauthentication_closes_the_connection() -> None:
     server = asking_server(V5, Connect("c", V5, properties=METHOD))
     server.accept()
     server.data_to_send()
@@ -205,7 +205,7 @@ def test_authenticating_again_in_vain_ends_it() -> None:
 
 
 @pytest.mark.mqtt(v5="4.12.0-2 3.15.2-1")
-def test_a_servers_auth_asks_for_more_or_is_the_end_of_a_second_exchange() -> None:
+def test_a_servers_auth_continues_or_completes_reauthentication() -> None:
     server = asking_server(V5, Connect("c", V5, properties=METHOD))
     for reason in (ReasonCode.SUCCESS, ReasonCode.RE_AUTHENTICATE):
         with pytest.raises(LocalProtocolError):

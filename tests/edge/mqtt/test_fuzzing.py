@@ -45,7 +45,7 @@ MESSAGE = OutgoingMessage("a", b"x")
 LIMITS = ServerLimits(maximum_packet_size=600, maximum_held_bytes=600, receive_maximum=5, maximum_in_flight=5)
 CASES: tuple[PacketCase | MalformedCase, ...] = (*PACKET_CASES, *MALFORMED_PACKETS)
 FRAMES = {version: [case.data for case in CASES if version in case.versions] for version in ProtocolVersion}
-"""Packets of each version, right and wrong."""
+"""Valid and invalid packets of each version."""
 FLOWING = {
     version: [
         case.data
@@ -58,7 +58,7 @@ FLOWING = {
 
 
 def spoil(data: bytes, noise: random.Random) -> bytes:
-    """Some bytes of it changed, left out, put in, repeated, or cut off."""
+    """Change, delete, insert, repeat or truncate some bytes."""
     for _ in range(noise.choice((0, 1, 1, 2, 5))):
         at, length = noise.randrange(len(data) + 1), noise.choice((1, 1, 2, 9))
         match noise.randrange(5):
@@ -76,7 +76,7 @@ def spoil(data: bytes, noise: random.Random) -> bytes:
 
 
 def cut(data: bytes, noise: random.Random) -> list[bytes]:
-    """The same in pieces."""
+    """Split the bytes into chunks."""
     places = sorted(noise.randrange(len(data) + 1) for _ in range(noise.choice((0, 1, 4, 20))))
     return [data[start:end] for start, end in zip([0, *places], [*places, len(data)], strict=True)]
 
@@ -106,7 +106,7 @@ class Application:
     def _answer(self, event: Event) -> None:
         connection = self.connection
         if isinstance(event, PublishReceived) and event.packet.qos:
-            # Refusing ends a connection of MQTT 3; what follows in the same portion of events still comes.
+            # A rejection closes an MQTT 3 connection, but the rest of this batch of events still arrives.
             reasons = (ReasonCode.SUCCESS, ReasonCode.SUCCESS, ReasonCode.NOT_AUTHORIZED)
             connection.confirm_publish(event.packet.packet_id, self.noise.choice(reasons))
         elif isinstance(event, ReleaseReceived):
@@ -165,7 +165,7 @@ def stream(version: ProtocolVersion, noise: random.Random) -> bytes:
 
 @BOUNDED
 @given(st.lists(st.binary(max_size=80), max_size=6), st.booleans())
-def test_a_server_takes_any_bytes(chunks: list[bytes], is_let_in: bool) -> None:
+def test_a_server_survives_arbitrary_bytes(chunks: list[bytes], is_let_in: bool) -> None:
     application = Application(ServerConnection(LIMITS, 0.0), random.Random(1), False)
     if is_let_in:
         application.receive(packet_bytes(Connect("c", V5)))
@@ -175,7 +175,7 @@ def test_a_server_takes_any_bytes(chunks: list[bytes], is_let_in: bool) -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_server_takes_streams_that_are_nearly_right(seed: int) -> None:
+def test_a_server_survives_mutated_streams(seed: int) -> None:
     noise = random.Random(seed)
     for _ in range(1_000):
         version = noise.choice(list(ProtocolVersion))
@@ -204,7 +204,7 @@ def test_how_a_stream_is_cut_makes_no_difference(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_client_takes_streams_that_are_nearly_right(seed: int) -> None:
+def test_a_client_survives_mutated_streams(seed: int) -> None:
     noise = random.Random(2_000 + seed)
     limits = ClientLimits(maximum_in_flight=5)
     for _ in range(500):
@@ -224,7 +224,7 @@ def test_a_client_takes_streams_that_are_nearly_right(seed: int) -> None:
 
 @BOUNDED
 @given(versioned_packets(), st.randoms(use_true_random=False))
-def test_readers_say_nothing_but_the_documented_error(versioned: tuple, noise: random.Random) -> None:  # type: ignore[type-arg]
+def test_readers_raise_only_the_documented_error(versioned: tuple, noise: random.Random) -> None:  # type: ignore[type-arg]
     """Decode a mutated packet body with every reader, in every version."""
     packet, version = versioned
     frame = spoil(write_packet(packet, version), noise)
@@ -238,7 +238,7 @@ def test_readers_say_nothing_but_the_documented_error(versioned: tuple, noise: r
 
 @pytest.mark.parametrize("kind", READERS)
 @pytest.mark.parametrize("version", ProtocolVersion)
-def test_readers_take_random_bodies(kind: int, version: ProtocolVersion) -> None:
+def test_readers_survive_random_bodies(kind: int, version: ProtocolVersion) -> None:
     noise = random.Random(kind)
     bodies = [case.data[2:] for case in PACKET_CASES if case.data[0] >> 4 == kind]
     for number in range(3_000):
@@ -248,7 +248,7 @@ def test_readers_take_random_bodies(kind: int, version: ProtocolVersion) -> None
 
 
 @pytest.mark.parametrize("version", ProtocolVersion)
-def test_the_framer_takes_any_bytes_and_keeps_its_bounds(version: ProtocolVersion) -> None:
+def test_the_framer_stays_bounded_on_arbitrary_bytes(version: ProtocolVersion) -> None:
     noise = random.Random(version)
     for _ in range(3_000):
         framer, fed, taken = Framer(200), 0, 0

@@ -43,7 +43,7 @@ def answer(server: ServerConnection, *packets: PubAck) -> None:
 
 
 @pytest.mark.parametrize("version", [V3_1_1, V5])
-def test_what_it_holds_back_goes_in_order(version: ProtocolVersion) -> None:
+def test_gated_deliveries_are_released_in_order(version: ProtocolVersion) -> None:
     server, gate = connected_server(version), Counted(2)
     server.pace(gate)
     outcomes = [server.deliver(OutgoingMessage("t", b"%d" % n), 1) for n in range(5)]
@@ -62,7 +62,7 @@ def test_what_it_holds_back_goes_in_order(version: ProtocolVersion) -> None:
     assert (gate.room, server.has_room) == (8, True)
 
 
-def test_the_window_holds_as_well() -> None:
+def test_the_window_also_applies() -> None:
     server, gate = connected_server(limits=ServerLimits(maximum_in_flight=1)), Counted(9)
     server.pace(gate)
     for number in range(3):
@@ -72,7 +72,7 @@ def test_the_window_holds_as_well() -> None:
     assert (publishes(server), gate.room) == ([1], 7)
 
 
-def test_what_has_a_packet_id_already_asks_too() -> None:
+def test_deliveries_with_a_chosen_packet_id_are_gated() -> None:
     server, gate = connected_server(), Counted(1)
     server.pace(gate)
     assert server.can_deliver_as(7)
@@ -82,7 +82,7 @@ def test_what_has_a_packet_id_already_asks_too() -> None:
     assert server.can_deliver_as(8)
 
 
-def test_acknowledgements_and_releases_do_not() -> None:
+def test_acknowledgements_and_releases_bypass_the_gate() -> None:
     server = connected_server()
     server.deliver(OutgoingMessage("t", b"0"), 2)
     server.data_to_send()
@@ -91,7 +91,7 @@ def test_acknowledgements_and_releases_do_not() -> None:
     assert read_all(server.data_to_send(), V5) == [PubRel(1)]
 
 
-def test_nor_does_what_is_sent_again() -> None:
+def test_retransmissions_bypass_the_gate() -> None:
     first = connected_server()
     first.deliver(OutgoingMessage("t", b"0"), 1)
     session: Session = first.session
@@ -102,7 +102,7 @@ def test_nor_does_what_is_sent_again() -> None:
     assert publishes(second) == [0]
 
 
-def test_it_opens_too_late_for_who_has_gone() -> None:
+def test_opening_after_a_close_sends_nothing() -> None:
     server, gate = connected_server(), Counted(0)
     server.pace(gate)
     server.deliver(OutgoingMessage("t", b"0"), 1)

@@ -48,7 +48,7 @@ class TestPacketIdentifiers:
 
 
 class TestWindowAndQueue:
-    def test_what_is_unfinished(self) -> None:
+    def test_unfinished_lists_in_flight_then_queued_deliveries(self) -> None:
         outbound = flows(1)
         assert list(outbound.unfinished()) == []
         first, second = a_delivery(), a_delivery()
@@ -56,7 +56,7 @@ class TestWindowAndQueue:
         outbound.enqueue(second)
         assert [(one is first, one.packet_id) for one in outbound.unfinished()] == [(True, 1), (False, 0)]
 
-    def test_window(self) -> None:
+    def test_queued_deliveries_wait_for_the_window(self) -> None:
         outbound = flows(2)
         first, second, third = a_delivery(), a_delivery(), a_delivery()
         assert (outbound.begin(first), outbound.begin(second), outbound.begin(third)) == (1, 2, 0)
@@ -67,7 +67,7 @@ class TestWindowAndQueue:
         assert outbound.next_queued() is third
         assert (outbound.in_flight, outbound.queued, outbound.queued_bytes) == (1, 0, 0)
 
-    def test_room(self) -> None:
+    def test_has_room_follows_the_window(self) -> None:
         outbound, delivery = flows(1), a_delivery()
         assert [outbound.has_room, outbound.begin(delivery), outbound.has_room] == [True, 1, False]
         outbound.complete(delivery)
@@ -80,14 +80,14 @@ class TestWindowAndQueue:
         assert [outbound.enqueue(a_delivery(bytes(49))) for _ in range(3)] == [True, True, False]
         assert outbound.queued_bytes == 100
 
-    def test_an_idle_one_allocates_nothing(self) -> None:
+    def test_idle_flows_allocate_nothing(self) -> None:
         outbound = flows(10)
         assert (outbound.in_flight, outbound.queued, outbound.get(1)) == (0, 0, None)
         assert [outbound._deliveries, outbound._queue, outbound._resend] == [None] * 3
 
 
 class TestResume:
-    def test_all_under_way_is_sent_again_in_order_within_the_new_window(self) -> None:
+    def test_in_flight_messages_are_resent_in_order_within_the_new_window(self) -> None:
         outbound = flows(3)
         deliveries = [a_delivery() for _ in range(3)]
         for delivery in deliveries:
@@ -118,7 +118,7 @@ class TestResume:
         assert (len(inbound), inbound.outstanding) == (1, 0)
 
 
-def test_inbound_without_flows() -> None:
+def test_finishing_an_unknown_inbound_flow_does_nothing() -> None:
     inbound = InboundFlows()
     inbound.finish(1)
     assert (len(inbound), inbound.outstanding, inbound.get(1)) == (0, 0, None)

@@ -55,7 +55,7 @@ class TestDeliveries:
         assert done == DeliveryCompleted(4464, MESSAGE)
         assert server.can_deliver_as(4464)
 
-    def test_pubrel_waits_until_the_pubrec_is_noted(self) -> None:
+    def test_pubrel_waits_until_the_pubrec_is_recorded(self) -> None:
         server = connected_server(V311)
         server.deliver_as(7, MESSAGE, 2, dup=True)
         assert sent(server) == bytes.fromhex("3C 06 000161 0007 78")
@@ -67,7 +67,7 @@ class TestDeliveries:
         assert receive(server, PubComp(7)) == [DeliveryCompleted(7, MESSAGE)]
 
     @pytest.mark.mqtt(v5="4.3.3-4")
-    def test_a_refusal_ends_it_without_pubrel(self) -> None:  # [MQTT-4.3.3-4]
+    def test_a_negative_pubrec_ends_the_flow_without_pubrel(self) -> None:  # [MQTT-4.3.3-4]
         server = connected_server(V5)
         server.deliver_as(7, MESSAGE, 2)
         sent(server)
@@ -76,7 +76,7 @@ class TestDeliveries:
         ]
         assert sent(server) == b""
 
-    def test_goes_on_with_pubrel(self) -> None:  # M32 (c)
+    def test_a_received_delivery_resumes_with_pubrel(self) -> None:  # M32 (c)
         server = kept_server()
         server.resume_release(7, MESSAGE)
         assert sent(server) == bytes.fromhex("62 02 0007")
@@ -88,7 +88,7 @@ class TestDeliveries:
         [_, ended] = receive(server, PubRec(7), PubComp(7))
         assert isinstance(ended, ConnectionEnded)
 
-    def test_the_window_and_the_identifiers_in_use_say_no(self) -> None:
+    def test_a_full_window_or_used_identifier_blocks_delivery(self) -> None:
         server = kept_server(V5, receive_maximum=2)
         server.deliver(MESSAGE, 1)  # takes identifier 1
         assert not server.can_deliver_as(1)
@@ -113,14 +113,14 @@ class TestDeliveries:
         assert server.deliver_as(1, expired, 2, now=2.0) is DeliveryOutcome.DROPPED_EXPIRED
         assert server.deliver_as(1, expired, 2, dup=True, now=2.0) is DeliveryOutcome.SENT
 
-    def test_the_seconds_left_are_those_of_now(self) -> None:  # M20
+    def test_the_remaining_expiry_is_computed_at_send_time(self) -> None:  # M20
         server = connected_server()
         server.deliver_as(7, OutgoingMessage("a", expires_at=100.0), 1, now=60.0)
         (publish,) = read_all(server.data_to_send(), V5)
         assert isinstance(publish, Publish)
         assert publish.properties.message_expiry_interval == 40
 
-    def test_too_large_takes_no_place(self) -> None:  # M36
+    def test_an_oversize_message_takes_no_window_slot(self) -> None:  # M36
         server = kept_server(V5, maximum_packet_size=30, receive_maximum=1)
         assert server.deliver_as(1, OutgoingMessage("a", bytes(50)), 1) is DeliveryOutcome.DROPPED_TOO_LARGE
         assert server.can_deliver_as(1)
@@ -137,7 +137,7 @@ class TestDeliveries:
 
 
 class TestMessagesFromThePeer:
-    def test_pubcomp_waits_until_the_pubrel_is_noted(self) -> None:
+    def test_pubcomp_waits_until_the_pubrel_is_recorded(self) -> None:
         server = kept_server()
         publish = Publish("a", b"2", 2, packet_id=5)
         assert receive(server, publish) == [PublishReceived(publish)]

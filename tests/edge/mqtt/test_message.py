@@ -18,7 +18,7 @@ V31, V311, V5 = ProtocolVersion
 
 @BOUNDED
 @given(topics, binaries, st.integers(0, 2), st.booleans(), st.sampled_from([V311, V5]), st.booleans())
-def test_it_is_what_the_writer_makes(
+def test_the_encoding_matches_the_writers(
     topic: str, payload: bytes, qos: int, retain: bool, version: ProtocolVersion, has_id: bool
 ) -> None:
     properties = Properties(content_type="t", user_properties=(("a", "b"),))
@@ -40,7 +40,7 @@ def test_each_form_is_encoded_once() -> None:
 
 
 @pytest.mark.mqtt(v5="3.1.2-27 3.3.2-7")
-def test_what_belongs_to_the_publishers_connection_is_not_sent() -> None:
+def test_connection_specific_properties_are_not_forwarded() -> None:
     frame = OutgoingMessage("a", b"x", FULL_PUBLISH).frame(V5_FLAG)
     expected = Properties(
         **{**FULL_PUBLISH.__dict__, "topic_alias": None, "subscription_identifiers": ()},
@@ -49,7 +49,7 @@ def test_what_belongs_to_the_publishers_connection_is_not_sent() -> None:
 
 
 @pytest.mark.mqtt(v5="3.3.2-6")
-def test_seconds_left_are_told_and_rounded_up() -> None:
+def test_the_remaining_expiry_is_rounded_up() -> None:
     message = OutgoingMessage("a", b"", Properties(message_expiry_interval=20), expires_at=120.0)
     assert [message.remaining(now) for now in (100.0, 105.2, 119.9, 120.0, 130.0)] == [20, 15, 1, 0, 0]
     frame = message.frame(V5_FLAG, (), message.remaining(105.2))
@@ -57,6 +57,6 @@ def test_seconds_left_are_told_and_rounded_up() -> None:
     assert OutgoingMessage("a").remaining(1e9) is None
 
 
-def test_a_topic_that_is_none_is_our_fault() -> None:
+def test_an_invalid_topic_is_a_local_error() -> None:
     with pytest.raises(LocalProtocolError):
         OutgoingMessage("a/+").frame(0)

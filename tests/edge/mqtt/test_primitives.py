@@ -52,7 +52,7 @@ def test_bad_string(data: str) -> None:
 
 @BOUNDED
 @given(texts, texts, st.binary(max_size=20), st.integers(0, 2**32 - 1))
-def test_read_undoes_write(name: str, value: str, data: bytes, number: int) -> None:
+def test_primitives_round_trip(name: str, value: str, data: bytes, number: int) -> None:
     stream = p.encode_string_pair((name, value)) + p.encode_binary(data) + p.encode_four_byte(number)
     cursor = p.Cursor(stream)
     assert (cursor.string_pair(), cursor.binary(), cursor.four_byte()) == ((name, value), data, number)
@@ -83,6 +83,6 @@ def test_left_over_bytes_are_malformed() -> None:
     ],
     ids=lambda value: getattr(value, "__name__", None),
 )
-def test_what_does_not_fit_is_our_fault(encode: Callable[[Any], bytes], value: Any) -> None:
+def test_an_oversize_value_is_a_local_error(encode: Callable[[Any], bytes], value: Any) -> None:
     with pytest.raises(LocalProtocolError):
         encode(value)

@@ -31,7 +31,7 @@ def test_the_table_and_the_value_have_the_same_names() -> None:
 
 @BOUNDED
 @given(st.data(), st.sampled_from(PLACES))
-def test_read_undoes_write(data: st.DataObject, place: int) -> None:
+def test_properties_round_trip(data: st.DataObject, place: int) -> None:
     value = (
         data.draw(properties(place)) if any(place in row.places for row in PROPERTY_TABLE) else NO_PROPERTIES
     )
@@ -42,7 +42,7 @@ def test_read_undoes_write(data: st.DataObject, place: int) -> None:
 
 
 @pytest.mark.parametrize("row", PROPERTY_TABLE, ids=lambda row: row.name)
-def test_where_a_property_may_stand(row: PropertyRow) -> None:
+def test_properties_are_allowed_only_in_their_packets(row: PropertyRow) -> None:
     sample = {"string": b"\0\1s", "byte": b"\1", "two_byte": b"\0\1", "four_byte": b"\0\0\0\1"}
     sample |= {"binary": b"\0\1b", "variable": b"\1", "string_pair": b"\0\1k\0\1v"}
     field = bytes((row.identifier,)) + sample[row.codec.read.__name__]
@@ -66,7 +66,7 @@ def test_where_a_property_may_stand(row: PropertyRow) -> None:
         assert caught.value.reason_code is ReasonCode.PROTOCOL_ERROR
 
 
-def test_a_property_out_of_place_is_our_fault() -> None:
+def test_a_misplaced_property_is_a_local_error() -> None:
     with pytest.raises(LocalProtocolError, match="topic_alias"):
         encode_properties(Properties(topic_alias=1), PacketType.CONNECT)
 

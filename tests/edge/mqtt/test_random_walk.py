@@ -164,4 +164,4 @@ def test_the_walk_knows_all_inbound_states() -> None:
         1,
         2,
         3,
-    }  # That one is for kept sessions, which have their own tests.
+    }  # That state is for persistent sessions, which have their own tests.

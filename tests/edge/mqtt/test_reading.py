@@ -53,24 +53,24 @@ def malformed(request: pytest.FixtureRequest) -> tuple[MalformedCase, ProtocolVe
 
 class TestPacketTable:
     @pytest.mark.mqtt(v3="3.1.2-9 3.1.3-1", v5="3.1.2-9 3.1.3-1")
-    def test_whole(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
+    def test_valid_packets_are_decoded(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         assert read_all([case.data], version) == [case.packet]
 
-    def test_byte_by_byte(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
+    def test_valid_packets_are_decoded_byte_by_byte(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         assert read_all([bytes((byte,)) for byte in case.data], version) == [case.packet]
 
-    def test_with_a_tail(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
+    def test_consecutive_packets_are_decoded(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         assert read_all([case.data * 2 + case.data[:1], case.data[1:]], version) == [case.packet] * 3
 
-    def test_cut_at_each_prefix_it_waits(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
+    def test_a_partial_packet_waits_for_more_bytes(self, valid: tuple[PacketCase, ProtocolVersion]) -> None:
         case, version = valid
         for end in range(len(case.data)):
             assert read_all([case.data[:end]], version) == []
 
-    def test_cut_at_each_prefix_of_the_body_it_never_fails_otherwise(
+    def test_a_truncated_body_raises_only_protocol_errors(
         self, valid: tuple[PacketCase, ProtocolVersion]
     ) -> None:
         case, version = valid
@@ -79,7 +79,9 @@ class TestPacketTable:
             with suppress(RemoteProtocolError):
                 read_packet(case.data[0], body[:end], version)
 
-    def test_malformed(self, malformed: tuple[MalformedCase, ProtocolVersion]) -> None:
+    def test_malformed_packets_raise_with_their_reason_code(
+        self, malformed: tuple[MalformedCase, ProtocolVersion]
+    ) -> None:
         case, version = malformed
         with pytest.raises(RemoteProtocolError) as caught:
             read_all([case.data], version)
@@ -99,7 +101,7 @@ class TestPacketTable:
 
 
 class TestTopicCache:
-    def test_a_topic_is_one_string_however_often_it_comes(self) -> None:
+    def test_repeated_topics_share_one_string(self) -> None:
         first, second = read_all([bytes.fromhex("30 05 0003 632F31") * 2], ProtocolVersion.V3_1_1)
         assert isinstance(first, Publish)
         assert isinstance(second, Publish)
@@ -111,19 +113,19 @@ class TestTopicCache:
             reading.read_publish(0x30, b"\x00\x02" + f"{number:02}".encode(), ProtocolVersion.V3_1_1)
             assert len(reading._topics) <= 4 or number == 0
 
-    def test_long_topics_stay_out(self) -> None:
+    def test_long_topics_are_not_cached(self) -> None:
         topic = b"x" * 65_535  # M09 (a)
         packet = reading.read_publish(0x30, b"\xff\xff" + topic, ProtocolVersion.V3_1_1)
         assert packet.topic == topic.decode()
         assert topic not in reading._topics
 
-    def test_a_cached_topic_does_not_hide_a_cut(self) -> None:
+    def test_a_cached_topic_does_not_hide_truncation(self) -> None:
         reading.read_publish(0x30, b"\x00\x02ab", ProtocolVersion.V3_1_1)
         with pytest.raises(RemoteProtocolError):
             reading.read_publish(0x30, b"\x00\x09ab", ProtocolVersion.V3_1_1)
 
 
-def test_a_bad_connect_tells_the_version_to_answer_in() -> None:
+def test_a_bad_connect_reports_the_version_to_answer_in() -> None:
     for case in MALFORMED_CONNECTS:
         with pytest.raises(RemoteProtocolError) as caught:
             read_all([case.data], ProtocolVersion.V5)

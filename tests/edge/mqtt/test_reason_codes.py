@@ -13,7 +13,7 @@ from edge.mqtt.reason_codes import (
 )
 
 
-def test_return_codes_go_both_ways() -> None:
+def test_return_codes_round_trip() -> None:
     for code in range(6):
         reason = reason_of_return_code(code)
         assert reason is not None
@@ -33,7 +33,7 @@ def test_every_code_has_a_packet() -> None:
 
 
 @pytest.mark.mqtt(v5="3.2.2-8")
-def test_connack_says_the_nearest() -> None:
+def test_connack_uses_the_nearest_allowed_code() -> None:
     assert connack_code(ReasonCode.BANNED) == ReasonCode.BANNED
     assert connack_code(ReasonCode.SERVER_SHUTTING_DOWN) == ReasonCode.SERVER_UNAVAILABLE
     assert connack_code(ReasonCode.TOPIC_ALIAS_INVALID) == ReasonCode.UNSPECIFIED_ERROR

@@ -62,7 +62,7 @@ class TestConnect:
         assert server.events_received() == []
 
     @pytest.mark.mqtt(v5="3.1.4-5 4.12.0-6")
-    def test_v5_accept_says_what_follows_from_limits(self) -> None:
+    def test_a_v5_connack_announces_the_limits(self) -> None:
         server = opened(packet_bytes(Connect("", V5, keep_alive=0)))
         server.accept(assigned_client_id="auto-1", properties=Properties(session_expiry_interval=7))
         assert sent_packets(server) == [
@@ -110,7 +110,7 @@ class TestConnect:
             (b"ok", 1, True, False),
         ],
     )
-    def test_a_will_that_is_not_the_text_that_it_says(
+    def test_a_wills_payload_format_is_checked_when_enabled(
         self, payload: bytes, indicator: int, is_checked: bool, is_refused: bool
     ) -> None:
         will = Will("w", payload, properties=Properties(payload_format_indicator=indicator))
@@ -149,7 +149,7 @@ class TestConnect:
             ("474554202F", ""),
         ],
     )
-    def test_refused(self, data: str, answer: str) -> None:
+    def test_an_invalid_connect_is_rejected_without_a_will(self, data: str, answer: str) -> None:
         server = opened(data)
         assert sent(server) == bytes.fromhex(answer)
         assert server.close_wanted
@@ -158,7 +158,7 @@ class TestConnect:
         assert not event.will_wanted
 
     @pytest.mark.parametrize("level", ["06", "FF"])
-    def test_levels_above_5_are_told_in_the_form_of_5(self, level: str) -> None:  # M05 (c)
+    def test_levels_above_5_get_a_v5_connack(self, level: str) -> None:  # M05 (c)
         server = opened(f"10 0D 0004 4D515454 {level} 02 003C 00 0000")
         (packet,) = sent_packets(server)
         assert isinstance(packet, ConnAck)
@@ -168,7 +168,7 @@ class TestConnect:
     @pytest.mark.parametrize(
         "case", [pytest.param(case, marks=case.marks, id=case.name) for case in MALFORMED_CONNECTS]
     )
-    def test_malformed(self, case: MalformedCase) -> None:
+    def test_a_malformed_connect_is_rejected(self, case: MalformedCase) -> None:
         """MQTT 3.x gets a CONNACK only for an unsupported version; MQTT 5 gets a reason code and string."""
         server = opened(case.data + packet_bytes(Publish("late"), V311))
         assert server.close_wanted
@@ -182,7 +182,7 @@ class TestConnect:
             is_told = case.reason is R.UNSUPPORTED_PROTOCOL_VERSION
             assert sent(server) == (bytes.fromhex("20 02 00 01") if is_told else b"")
 
-    def test_3_1_ids(self) -> None:  # M05
+    def test_mqtt_3_1_client_id_length(self) -> None:  # M05
         data = "10 25 0006 4D5149736470 03 02 003C 0017" + "41" * 23
         assert isinstance(opened(data).events_received()[0], ConnectReceived)
         relaxed = ServerLimits(strict_3_1_client_id=False)
@@ -204,7 +204,9 @@ class TestConnect:
             (V5, R.SERVER_SHUTTING_DOWN, "20 03 00 88 00"),
         ],
     )
-    def test_refuse(self, version: ProtocolVersion, reason: R, answer: str) -> None:
+    def test_refusing_sends_a_connack_and_closes(
+        self, version: ProtocolVersion, reason: R, answer: str
+    ) -> None:
         server = opened(packet_bytes(Connect("c", version), version))
         server.events_received()
         server.refuse(reason)
@@ -226,7 +228,7 @@ class TestConnect:
         server.refuse(R.BANNED)
         assert sent(server) == b""
 
-    def test_connack_without_room_for_words(self) -> None:  # M36
+    def test_connack_omits_a_reason_string_that_does_not_fit(self) -> None:  # M36
         small = Connect("c", V5, properties=Properties(maximum_packet_size=20))
         server = opened(packet_bytes(small))
         server.refuse(R.BANNED, "a reason much longer than twenty bytes")
@@ -249,7 +251,7 @@ class TestConnect:
 
 
 class TestBeforeConnack:
-    def test_what_comes_early_is_held_in_order(self) -> None:
+    def test_early_packets_are_held_in_order(self) -> None:
         server = opened(packet_bytes(Connect("c"), V311) + packet_bytes(Publish("a", b"1"), V311))
         server.receive_data(packet_bytes(Publish("a", b"2"), V311) + b"\xc0", 0.5)
         assert [type(event) for event in server.events_received()] == [ConnectReceived]
@@ -259,7 +261,7 @@ class TestBeforeConnack:
         events = server.events_received()
         assert [e.packet.payload for e in events if isinstance(e, PublishReceived)] == [b"1", b"2"]
 
-    def test_end_of_file_wants_no_will(self) -> None:
+    def test_eof_requests_no_will(self) -> None:
         server = opened(packet_bytes(Connect("c"), V311))
         server.events_received()
         server.receive_eof(1.0)
@@ -282,11 +284,11 @@ class TestTime:
         server.receive_data(b"\x10", 3.0)
         assert server.deadline() == 3.0 + LIMITS.connect_timeout
 
-    def test_no_deadline_while_we_make_up_our_mind(self) -> None:
+    def test_no_deadline_while_awaiting_acceptance(self) -> None:
         assert opened(packet_bytes(Connect("c"), V311)).deadline() is None
 
     @pytest.mark.mqtt(v3="3.1.2-24")
-    def test_any_complete_packet_counts(self) -> None:  # M48 (a)
+    def test_any_complete_packet_resets_keep_alive(self) -> None:  # M48 (a)
         server = connected_server(V311, connect=Connect("c", keep_alive=2))
         assert server.deadline() == 3.0
         for second in range(1, 16):
@@ -296,7 +298,7 @@ class TestTime:
         assert server.deadline() == 18.0
 
     @pytest.mark.mqtt(v3="3.1.2-24")
-    def test_what_we_send_and_half_packets_do_not_count(self) -> None:  # M48 (b), (c)
+    def test_outbound_and_partial_packets_do_not_reset_keep_alive(self) -> None:  # M48 (b), (c)
         server = connected_server(V311, connect=Connect("c", keep_alive=2))
         for tenth in range(0, 29, 2):
             server.deliver(_message(), 0)
@@ -309,7 +311,7 @@ class TestTime:
         assert server.events_received() == [ConnectionEnded(R.KEEP_ALIVE_TIMEOUT, True)]
 
     @pytest.mark.mqtt(v5="3.1.2-22")
-    def test_v5_says_why(self) -> None:
+    def test_a_v5_keep_alive_timeout_sends_disconnect(self) -> None:
         server = connected_server(V5, connect=Connect("c", V5, keep_alive=2))
         server.handle_timeout(3.0)
         (packet,) = sent_packets(server)
@@ -325,7 +327,7 @@ class TestTime:
         ("asked", "cap", "start"),
         [(0, 600, 900.0), (601, 600, 900.0), (600, 600, 900.0), (10, 600, 15.0), (0, 0, None)],
     )
-    def test_cap_in_v5(self, asked: int, cap: int, start: float | None) -> None:
+    def test_keep_alive_is_capped_in_v5(self, asked: int, cap: int, start: float | None) -> None:
         limits = ServerLimits(keep_alive_cap=cap)
         assert connected_server(V5, limits, Connect("c", V5, keep_alive=asked)).deadline() == start
 
@@ -338,7 +340,7 @@ class TestTime:
 class TestRequests:
     @pytest.mark.mqtt(v3="3.12.4-1", v5="3.12.4-1")
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_ping(self, version: ProtocolVersion) -> None:
+    def test_each_pingreq_gets_a_pingresp(self, version: ProtocolVersion) -> None:
         server = connected_server(version)
         server.receive_data(packet_bytes(PingReq(), version) * 2, 1.0)
         assert sent(server) == bytes.fromhex("D0 00 D0 00")
@@ -382,7 +384,7 @@ class TestRequests:
         assert isinstance(disconnect, Disconnect)
         assert disconnect.properties.reason_string
 
-    def test_words_are_dropped_where_there_is_no_room(self) -> None:  # M36
+    def test_reason_strings_that_do_not_fit_are_dropped(self) -> None:  # M36
         connect = Connect("c", V5, properties=Properties(maximum_packet_size=20))
         server = connected_server(V5, connect=connect)
         server.confirm_subscribe(1, [R.NOT_AUTHORIZED], Properties(reason_string="a reason of many bytes"))
@@ -416,7 +418,7 @@ class TestEnd:
         server.receive_data(b"\xc0\x00", 2.0)
         assert server.events_received() == []
 
-    def test_end_of_file_wants_the_will(self) -> None:  # M24
+    def test_eof_requests_the_will(self) -> None:  # M24
         server = connected_server()
         server.receive_eof(1.0)
         assert server.events_received() == [ConnectionEnded(None, True)]
@@ -434,7 +436,7 @@ class TestEnd:
             ConnectionEnded(0, False),
         ]
 
-    def test_disconnect_by_us(self) -> None:
+    def test_disconnect_by_the_server(self) -> None:
         server = connected_server()
         server.disconnect(R.SESSION_TAKEN_OVER)
         server.disconnect(R.SESSION_TAKEN_OVER)
@@ -452,7 +454,7 @@ class TestEnd:
     @pytest.mark.parametrize(
         "case", [pytest.param(case, marks=case.marks, id=case.name) for case in MALFORMED_PACKETS]
     )
-    def test_malformed_packets_end_it_with_their_reason(self, case: MalformedCase) -> None:
+    def test_malformed_packets_disconnect_with_their_reason(self, case: MalformedCase) -> None:
         for version in case.versions:
             server = connected_server(version)
             server.receive_data(case.data + b"\xc0\x00", 1.0)
@@ -512,7 +514,7 @@ class TestAuthentication:
         ],
         ids=repr,
     )
-    def test_other_packets_meanwhile(self, packet: Packet) -> None:
+    def test_other_packets_during_authentication_are_protocol_errors(self, packet: Packet) -> None:
         server = opened(packet_bytes(self.CONNECT))
         server.receive_data(packet_bytes(packet), 1.0)
         (connack,) = sent_packets(server)
@@ -521,7 +523,7 @@ class TestAuthentication:
         assert server.close_wanted
 
     @pytest.mark.mqtt(v5="4.12.0-6")
-    def test_without_a_method(self) -> None:
+    def test_auth_without_a_method_is_a_protocol_error(self) -> None:
         server = connected_server()
         with pytest.raises(LocalProtocolError):
             server.authenticate(R.CONTINUE_AUTHENTICATION)

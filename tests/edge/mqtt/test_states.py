@@ -14,7 +14,7 @@ def test_each_side_receives_what_the_other_may_send() -> None:
         assert not kinds & (FROM_SERVER_ALONE if side is Side.SERVER else FROM_CLIENT_ALONE)
 
 
-def test_bits_say_the_same() -> None:
+def test_the_bit_masks_match_the_state_table() -> None:
     for key, kinds in RECEIVABLE.items():
         assert {kind for kind in P if RECEIVABLE_BITS[key] >> kind & 1} == kinds
 

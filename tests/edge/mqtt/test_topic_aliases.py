@@ -24,7 +24,7 @@ CONTENT = Properties(content_type="t", user_properties=(("a", "b"),))
 
 
 def allowing(maximum: int | None, **more: Any) -> Connect:
-    """A CONNECT that allows so many aliases."""
+    """A CONNECT with the given Topic Alias Maximum."""
     return Connect("c", V5, properties=Properties(topic_alias_maximum=maximum, **more))
 
 
@@ -53,7 +53,7 @@ def named(publishes: list[Publish]) -> list[tuple[str, int | None]]:
     st.sampled_from([30, 45, 60, 10_000]),
     st.integers(1, 4),
 )
-def test_the_client_reads_what_was_meant(
+def test_the_client_resolves_aliases_to_the_original_topics(
     messages: list[tuple[str, int, bool]],
     client_maximum: int,
     our_maximum: int,
@@ -95,7 +95,7 @@ def without_alias(properties: Properties) -> Properties:
 
 
 @pytest.mark.mqtt(v5="3.1.2-26 3.3.2-8 3.3.2-11")
-def test_the_first_topics_get_them() -> None:
+def test_the_first_topics_get_the_aliases() -> None:
     """No more than the client allows [MQTT-3.1.2-26], [MQTT-3.3.2-11], and never 0 [MQTT-3.3.2-8]."""
     server = connected_server(connect=allowing(2))
     for topic in ("first", "second", "third", "first", "third", "second"):
@@ -115,7 +115,7 @@ def test_the_first_topics_get_them() -> None:
     ],
 )
 @pytest.mark.parametrize("qos", [0, 1, 2])
-def test_who_allowed_none_shares_the_frame_with_all(connect: Connect, limits: ServerLimits, qos: int) -> None:
+def test_clients_without_aliases_share_the_frame(connect: Connect, limits: ServerLimits, qos: int) -> None:
     message = OutgoingMessage("topic/name")
     server = connected_server(connect.version, limits, connect)
     server.deliver(message, qos)
@@ -133,7 +133,7 @@ def test_a_topic_no_longer_than_its_alias_keeps_its_name() -> None:
     assert named(sent_publishes(server)) == expected
 
 
-def test_what_is_not_sent_gives_no_alias() -> None:
+def test_an_unsent_message_assigns_no_alias() -> None:
     """Too large with the alias, too large without it, and behind the window: the next packet names its topic."""
     server = connected_server(connect=allowing(10, maximum_packet_size=20, receive_maximum=1))
     size_without = OutgoingMessage("topic", bytes(10))  # 2 + 2 + 5 + 1 + 10 = 20
@@ -148,7 +148,7 @@ def test_what_is_not_sent_gives_no_alias() -> None:
     assert named(sent_publishes(server)) == [("", 2)]
 
 
-def test_the_next_connection_begins_anew() -> None:
+def test_aliases_are_reset_on_a_new_connection() -> None:
     """The first retransmission on a new connection includes its topic [MQTT-3.3.2-7]."""
     server = connected_server(connect=allowing(1))
     for _ in range(2):
@@ -163,7 +163,7 @@ def test_the_next_connection_begins_anew() -> None:
         assert all(isinstance(each, Publish) and each.dup for each in publishes)
 
 
-def test_kept_deliveries_have_them_too() -> None:
+def test_persistent_deliveries_use_aliases() -> None:
     server = connected_server(connect=allowing(1))
     server.deliver_as(7, OutgoingMessage("topic"), 1)
     server.deliver_as(8, OutgoingMessage("topic"), 2, dup=True)

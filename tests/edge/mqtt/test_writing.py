@@ -1,4 +1,4 @@
-"""The writer against the table of packets; and it refuses what MQTT does not have."""
+"""The writer against the packet table and invalid packets."""
 
 import pytest
 from hypothesis import given
@@ -38,13 +38,13 @@ V31, V311, V5 = ProtocolVersion
     [(c, v) for c in PACKET_CASES for v in c.versions if c.is_canonical],
     ids=lambda p: getattr(p, "name", None),
 )
-def test_table(case: PacketCase, version: ProtocolVersion) -> None:
+def test_packets_encode_to_the_expected_bytes(case: PacketCase, version: ProtocolVersion) -> None:
     assert write_packet(case.packet, version).hex(" ") == case.data.hex(" ")
 
 
 @BOUNDED
 @given(versioned_packets())
-def test_read_undoes_write(versioned: tuple[Packet, ProtocolVersion]) -> None:
+def test_packets_round_trip(versioned: tuple[Packet, ProtocolVersion]) -> None:
     packet, version = versioned
     assert read_all([write_packet(packet, version)], version) == [packet]
 
@@ -96,7 +96,7 @@ def test_read_undoes_write(versioned: tuple[Packet, ProtocolVersion]) -> None:
     ],
     ids=repr,
 )
-def test_refuses(packet: Packet, version: ProtocolVersion) -> None:
+def test_invalid_packets_are_rejected(packet: Packet, version: ProtocolVersion) -> None:
     with pytest.raises(LocalProtocolError):
         write_packet(packet, version)
 

@@ -8,7 +8,7 @@ from telemetry.counters import Counters
 from telemetry.node.counted import COUNTED, families
 
 
-def test_each_counter_stands_in_one_metric() -> None:
+def test_each_counter_is_in_exactly_one_metric() -> None:
     used = [
         field
         for counted in COUNTED
@@ -17,7 +17,7 @@ def test_each_counter_stands_in_one_metric() -> None:
     assert sorted(used) == sorted(field.name for field in fields(Counters))
 
 
-def test_numbers_come_through() -> None:
+def test_metrics_report_the_counter_values() -> None:
     numbers = {field.name: number for number, field in enumerate(fields(Counters), 1)}
     samples = {
         (sample.name, *sample.labels.values()): sample.value

@@ -65,7 +65,7 @@ async def test_rates_cover_the_time_since_the_previous_record():
     assert last.started_at_ms <= first.at_ms <= last.at_ms
 
 
-async def test_history():
+async def test_history_records_hold_counters_and_gauges():
     counters = Counters(publishes=5)
     reporter, link = reporting(counters)
     counters.publishes = 11

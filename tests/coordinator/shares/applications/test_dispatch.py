@@ -1,4 +1,4 @@
-"""Repeats are dropped, and where each message goes."""
+"""Deduplication and dispatch for application share groups."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def message(number: int, qos: int = 1) -> GroupMessage:
     return GroupMessage(1, number, qos, b"", (), UNKNOWN)
 
 
-def test_take() -> None:
+def test_duplicate_and_malformed_records_are_skipped() -> None:
     partition = GroupPartition(2, 77, 10, EntityMarks({0: 5}))
     taken = [
         partition.take(10, b"old", headers((0, 5))),
@@ -46,14 +46,14 @@ def test_take() -> None:
     )
 
 
-def test_what_goes_into_a_session() -> None:
+def test_only_effective_qos_above_0_is_queued_in_the_session() -> None:
     assert [
         [Delivery(message(0, published), Member("m", granted, "n")).is_into_session for granted in range(3)]
         for published in range(3)
     ] == [[False] * 3, [False, True, True], [False, True, True]]
 
 
-def test_whoever_leaves_in_the_middle_of_a_round_waits_for_its_end() -> None:
+def test_a_leave_during_a_batch_waits_for_its_end() -> None:
     members = Members()
     told: list[str] = []
     members.put("a", Member("a", 1, "n"))

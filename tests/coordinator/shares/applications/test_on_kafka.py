@@ -1,4 +1,4 @@
-"""Groups of applications on two gateways and a real Kafka; what the router would write, the test does."""
+"""Application share groups on two gateways and a real Kafka; the test stands in for the router."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ GROUP = f"$share/g/{FILTER}"
 
 
 class Router:
-    """Writes numbered messages to the entity, as a router with four source partitions would."""
+    """Writes numbered messages to the share topic, as a router with four source partitions would."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._topic = cluster.topics.application_share(FILTER)
@@ -92,7 +92,7 @@ class Member:
 
 
 class Members:
-    """Connects members; what any of them gets can be waited for."""
+    """Connects members and collects their messages."""
 
     def __init__(self) -> None:
         self.came: asyncio.Queue[int] = asyncio.Queue()
@@ -132,7 +132,7 @@ async def two(start: Starting) -> tuple[tuple[Gateway, MqttAddress], tuple[Gatew
 
 
 @pytest.mark.parametrize(("version", "code"), [(4, 0x80), (5, 0x83)])
-async def test_without_an_entity(
+async def test_subscribing_without_a_share_topic_is_rejected(
     start: Starting, caplog: pytest.LogCaptureFixture, version: int, code: int
 ) -> None:
     _, at = await start("gw1", application_clients="app.*")
@@ -166,7 +166,7 @@ async def test_each_message_goes_to_one_member(
         sent += router.write(40, published)
         assert await members.take(440) == sent
         assert all([a.numbers, b.numbers, c.numbers])
-        for member in (a, b, c):  # in order, of each source
+        for member in (a, b, c):  # in order per source
             for source in range(4):
                 mine = [number for number in member.numbers if number % 4 == source]
                 assert mine == sorted(mine)
@@ -187,7 +187,7 @@ async def test_a_member_on_a_remote_edge(cluster, start, unique):
 
 
 @pytest.mark.usefixtures("entity")
-async def test_with_nobody_connected_it_waits(
+async def test_messages_wait_while_no_member_is_connected(
     cluster: Cluster, two: Any, unique: Callable[[str], str]
 ) -> None:
     router, members = Router(cluster), Members()
@@ -237,10 +237,10 @@ async def test_a_member_that_unsubscribes_gets_no_more(
 
 
 @pytest.mark.usefixtures("entity")
-async def test_what_was_not_committed_is_given_once(
+async def test_an_uncommitted_batch_is_delivered_once(
     cluster: Cluster, two: Any, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As if gateways died when all of a round was written."""
+    """Simulates gateways that die after writing a whole batch."""
     send_offsets = Transaction.send_offsets
     left = [1, 1]
 
@@ -271,10 +271,10 @@ async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, two, u
         assert not skipped.numbers
 
 
-async def test_an_entity_that_is_made_anew(
+async def test_records_of_a_recreated_share_topic_are_not_duplicates(
     cluster: Cluster, entity: str, two: Any, unique: Callable[[str], str]
 ) -> None:
-    """Its offsets begin again, and what stands there is no repeat of what stood in the one before."""
+    """Its offsets restart, so they overlap with those of the deleted topic."""
     members = Members()
     (_, one), _ = two
     name = unique("app")
@@ -295,7 +295,7 @@ async def test_an_entity_that_is_made_anew(
 
 
 async def balanced(cluster: Cluster, gateways: int) -> None:
-    """Wait until so many gateways share the partitions."""
+    """Wait until the given number of gateways share the partitions."""
     group = consumer_group(cluster.topics.prefix, "g", share_target(FILTER))
     admin = AdminClient({"bootstrap.servers": cluster.kafka})
 

@@ -1,4 +1,4 @@
-"""A gateway's clients behind its authenticator, with providers that the test plays."""
+"""A gateway's clients and authenticator, with fake providers."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class PlayedProvider:
             raise
 
     async def until_asked(self, count: int) -> None:
-        """Wait until it was asked so often."""
+        """Wait for the given number of requests."""
         while len(self.asked) < count:
             self.came.clear()
             await self.came.wait()
@@ -123,7 +123,7 @@ class Guarded(House):
         return connection
 
     async def accept(self, client_id: str = "id", version: ProtocolVersion = V5, **fields: Any) -> Connection:
-        """A client that is judged at once, and let in."""
+        """A client that is authenticated and accepted at once."""
         before = self.words().count("ConnectRequested")
         connection = self.connect(client_id, version, **fields)
         await until(lambda: self.words().count("ConnectRequested") > before)
@@ -175,14 +175,14 @@ class Guarded(House):
 
 
 async def until(holds: Callable[[], bool]) -> None:
-    """Let the loop run until something holds."""
+    """Run the loop until a condition holds."""
     async with asyncio.timeout(120):
         while not holds():
             await turns(1)
 
 
 async def turns(count: int) -> None:
-    """Let the loop turn so often."""
+    """Run a number of loop iterations."""
     for _ in range(count):
         turn = asyncio.Event()
         asyncio.get_running_loop().call_soon(turn.set)
@@ -190,5 +190,5 @@ async def turns(count: int) -> None:
 
 
 def allowing(rules: Rules = NO_RULES, type: ClientType = ClientType.DEVICE, **fields: Any) -> Quick:
-    """A provider that lets everybody in."""
+    """A provider that accepts every client."""
     return Quick(lambda _: Success(type, rules, "quick", **fields))

@@ -79,7 +79,7 @@ async def test_blocks_without_providers(tmp_path: Path) -> None:
     ("providers", "url", "error"),
     [("basic", None, InvalidError), ("basics", None, InvalidError), ("", "mysql://x", DatabaseUrlError)],
 )
-async def test_what_cannot_be_is_told(
+async def test_invalid_access_configuration_raises(
     monkeypatch: pytest.MonkeyPatch, providers: str, url: str | None, error: type[Exception]
 ) -> None:
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", providers)

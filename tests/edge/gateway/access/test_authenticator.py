@@ -1,4 +1,4 @@
-"""Who gets past the authenticator, in which order, and what the others are told."""
+"""The authenticator: acceptance, ordering and rejection codes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.edge.gateway.access.house import V3_1_1, V5, Guarded, PlayedProvider,
 SUCCESS = Success(ClientType.DEVICE, Rules(), "test")
 
 
-async def test_the_owner_is_asked_only_for_who_has_proven_who_it_is() -> None:
+async def test_a_session_is_requested_only_after_authentication() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     connection = house.connect(user_name="ann", password=b"secret")
@@ -49,7 +49,7 @@ async def test_the_owner_is_asked_only_for_who_has_proven_who_it_is() -> None:
     ],
 )
 @pytest.mark.parametrize("version", [V5, V3_1_1])
-async def test_what_who_is_turned_away_is_told(
+async def test_rejected_clients_get_the_matching_connack_code(
     version: ProtocolVersion, answer: Failure | Skipped, fields: dict[str, Any], codes: tuple[int, int]
 ) -> None:
     house = Guarded(Quick(lambda _: answer))
@@ -59,7 +59,7 @@ async def test_what_who_is_turned_away_is_told(
     assert (house.said, house.counters.unauthorized, house.counters.refused) == ([], 1, 1)
 
 
-async def test_who_is_gone_is_not_judged_any_more() -> None:
+async def test_authentication_stops_when_the_client_disconnects() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     connection = house.connect()
@@ -70,7 +70,7 @@ async def test_who_is_gone_is_not_judged_any_more() -> None:
     assert house.said == []
 
 
-async def test_who_is_not_judged_in_time_is_told_so() -> None:
+async def test_an_authentication_timeout_is_reported_to_the_client() -> None:
     house = Guarded(PlayedProvider(), timeout=0.01)
     connection = house.connect(version=V3_1_1)
     async with asyncio.timeout(120):
@@ -78,7 +78,7 @@ async def test_who_is_not_judged_in_time_is_told_so() -> None:
     assert await house.code(connection) == 3
 
 
-async def test_a_broken_provider_lets_nobody_in() -> None:
+async def test_a_failing_provider_accepts_nobody() -> None:
     def broken(_: object) -> Success:
         raise RuntimeError
 
@@ -88,7 +88,7 @@ async def test_a_broken_provider_lets_nobody_in() -> None:
     assert await house.code(connection) == 0x88
 
 
-async def test_no_one_takes_over_a_session_before_it_has_proven_who_it_is() -> None:
+async def test_an_unauthenticated_client_cannot_take_over_a_session() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     house.connect("victim")
@@ -105,7 +105,7 @@ async def test_no_one_takes_over_a_session_before_it_has_proven_who_it_is() -> N
     assert house.registry.connected("victim") is victim
 
 
-async def test_the_newest_of_one_client_id_wins_whichever_is_judged_first() -> None:
+async def test_the_newest_connection_wins_whichever_authenticates_first() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     first, second = house.connect(), house.connect()
@@ -115,12 +115,12 @@ async def test_the_newest_of_one_client_id_wins_whichever_is_judged_first() -> N
     house.grant()
     provider.answers[0].set_result(SUCCESS)
     await until(lambda: house.state(first) is State.CLOSED)
-    assert await house.code(first) == ReasonCode.UNSPECIFIED_ERROR  # CONNACK has no word for it
+    assert await house.code(first) == ReasonCode.UNSPECIFIED_ERROR  # CONNACK has no code for a takeover
     assert house.state(second) is State.CONNECTED
     assert house.words() == ["ConnectRequested"]
 
 
-async def test_judged_in_order_the_second_takes_over() -> None:
+async def test_the_second_connection_takes_over_when_authenticated_in_order() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     first, second = house.connect(), house.connect()
@@ -136,7 +136,9 @@ async def test_judged_in_order_the_second_takes_over() -> None:
 
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x87), (V3_1_1, 5)])
 @pytest.mark.parametrize("delay", [None, 60])
-async def test_a_will_is_a_publish(version: ProtocolVersion, code: int, delay: int | None) -> None:
+async def test_a_will_is_authorized_like_a_publish(
+    version: ProtocolVersion, code: int, delay: int | None
+) -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     success = Success(ClientType.DEVICE, Rules(publish=("mine/.*",)), "test")
@@ -144,7 +146,7 @@ async def test_a_will_is_a_publish(version: ProtocolVersion, code: int, delay: i
     for number, (topic, expected) in enumerate((("theirs/a", code), ("mine/a", 0))):
         connection = house.connect(version=version, will=Will(topic, b"", properties=delayed))
         await provider.until_asked(number + 1)
-        await turns(3)  # so that nothing of the CONNECT's own turn sends the answer
+        await turns(3)  # so that the CONNECT's own loop iteration cannot flush the response
         provider.answers[number].set_result(success)
         if expected == 0:
             await until(lambda: len(house.said) == 1)
@@ -152,7 +154,7 @@ async def test_a_will_is_a_publish(version: ProtocolVersion, code: int, delay: i
         assert await house.code(connection) == expected
 
 
-async def test_a_proof_ends_and_the_connection_with_it() -> None:
+async def test_a_connection_closes_when_its_credentials_expire() -> None:
     house = Guarded(allowing(expires_at=time.time() + 1.0))
     connection = await house.accept()
     async with asyncio.timeout(120):
@@ -160,7 +162,7 @@ async def test_a_proof_ends_and_the_connection_with_it() -> None:
     assert await house.farewell(connection) == ReasonCode.NOT_AUTHORIZED
 
 
-async def test_a_proof_that_has_ended_already_is_none() -> None:
+async def test_expired_credentials_are_rejected() -> None:
     house = Guarded(allowing(expires_at=1.0))
     connection = house.connect()
     await until(lambda: house.state(connection) is State.CLOSED)
@@ -168,7 +170,7 @@ async def test_a_proof_that_has_ended_already_is_none() -> None:
     assert house.said == []
 
 
-async def test_a_gateway_that_stops_tells_those_who_wait() -> None:
+async def test_shutdown_rejects_clients_awaiting_authentication() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     connection = house.connect()
@@ -182,7 +184,7 @@ async def test_a_gateway_that_stops_tells_those_who_wait() -> None:
 
 
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x88), (V3_1_1, 3)])
-async def test_no_more_are_judged_at_a_time_than_may_be(version: ProtocolVersion, code: int) -> None:
+async def test_concurrent_authentications_are_limited(version: ProtocolVersion, code: int) -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     authenticator = house.access._authenticator
@@ -197,7 +199,7 @@ async def test_no_more_are_judged_at_a_time_than_may_be(version: ProtocolVersion
     await house.access.close()
 
 
-async def test_a_client_without_an_id_is_judged_by_the_one_it_gets() -> None:
+async def test_a_client_without_an_id_is_authenticated_with_its_assigned_id() -> None:
     provider = PlayedProvider()
     house = Guarded(provider)
     connection = house.connect("")

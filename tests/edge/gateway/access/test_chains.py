@@ -1,4 +1,4 @@
-"""Other providers in the database judge whoever comes next; those who are in stay in."""
+"""A changed provider chain applies to new connections; existing ones stay connected."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ BAD_USER_NAME_OR_PASSWORD, NOT_AUTHORIZED = 0x86, 0x87
 
 @pytest.fixture
 def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """An empty database's."""
+    """The URL of an empty database."""
     monkeypatch.delenv("SLUICEMQ_AUTH_PROVIDERS", raising=False)
     return f"sqlite:///{tmp_path}/identity.db"
 
@@ -44,7 +44,7 @@ async def opened(url: str) -> tuple[Guarded, Database]:
 
 
 async def look(house: Guarded) -> None:
-    """As happens each second."""
+    """Poll once, as a gateway does every second."""
     assert house.access._watching is not None
     await house.access._watching.look()
 
@@ -71,14 +71,14 @@ async def test_a_provider_is_switched_on_and_off(url: str) -> None:
     database.close()
 
 
-async def test_what_cannot_work_here_leaves_the_former_ones_in_force(
+async def test_an_unusable_chain_leaves_the_previous_one_active(
     url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     house, database = await opened(url)
     stored = StoredProviders(database)
     await asyncio.to_thread(stored.put_order, ["basic"])
     await look(house)
-    # This gateway's own machine names a file that is not there.
+    # This gateway's local configuration names a missing file.
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET_FILE", "/nowhere/secret")
     await asyncio.to_thread(stored.put_settings, "jwt", {"jwks_url": "https://keys.example/jwks"})
     await asyncio.to_thread(stored.put_order, ["jwt"])
@@ -94,7 +94,7 @@ async def test_what_cannot_work_here_leaves_the_former_ones_in_force(
     database.close()
 
 
-async def test_what_is_stored_is_in_force_from_the_start(url: str) -> None:
+async def test_the_stored_chain_applies_from_startup(url: str) -> None:
     database = open_database(url)
     await asyncio.to_thread(StoredProviders(database).put_order, ["basic"])
     database.close()
@@ -105,7 +105,7 @@ async def test_what_is_stored_is_in_force_from_the_start(url: str) -> None:
     database.close()
 
 
-async def test_who_is_being_judged_is_judged_to_the_end_by_the_former_chain() -> None:
+async def test_a_running_authentication_finishes_on_the_previous_chain() -> None:
     class Closable(PlayedProvider):
         is_closed = asyncio.Event()
 

@@ -81,7 +81,7 @@ class Speaker:
         self.send(ReasonCode.CONTINUE_AUTHENTICATION, self.client.get_client_final())
 
     def check(self, properties: Properties) -> None:
-        """The server has proven itself."""
+        """Verify the server's proof."""
         assert properties.authentication_method == METHOD
         data = properties.authentication_data
         assert data is not None
@@ -94,12 +94,12 @@ def _properties(message: str | None) -> Properties:
 
 
 def scram_house() -> Guarded:
-    """Clients that are let in by SCRAM alone."""
+    """Clients that are authenticated only by SCRAM."""
     return Guarded(ScramProvider(Known(), b"a secret of some length"))
 
 
 async def inside(house: Guarded) -> Speaker:
-    """A client that is let in."""
+    """An accepted client."""
     speaker = Speaker(house, ann())
     speaker.connect()
     await speaker.respond()
@@ -112,20 +112,20 @@ async def inside(house: Guarded) -> Speaker:
 
 
 @pytest.mark.mqtt(v5="4.12.0-2 4.12.0-5")
-async def test_both_prove_themselves() -> None:
+async def test_scram_authenticates_both_sides() -> None:
     house = scram_house()
     speaker = await inside(house)
     connection = speaker.connection
     assert connection is not None
     assert connection.client_type == "APPLICATION"
     assert connection.permissions is not None
-    assert connection.permissions.publish("up/ann/1") is not None  # the proven name: CONNECT had none
+    assert connection.permissions.publish("up/ann/1") is not None  # the authenticated name: CONNECT had none
     assert connection.permissions.publish("up/bob/1") is None
 
 
 @pytest.mark.mqtt(v5="4.12.0-4")
 @pytest.mark.parametrize(("username", "password"), [("ann", "wrong"), ("bob", "pencil")])
-async def test_who_proves_nothing_is_turned_away(username: str, password: str) -> None:
+async def test_a_client_without_a_valid_proof_is_rejected(username: str, password: str) -> None:
     house = scram_house()
     speaker = Speaker(house, ScramClient([METHOD], username, password))
     connection = speaker.connect()
@@ -135,14 +135,14 @@ async def test_who_proves_nothing_is_turned_away(username: str, password: str) -
     assert house.said == []
 
 
-async def test_an_unknown_method() -> None:
+async def test_an_unknown_method_is_rejected() -> None:
     house = scram_house()
     connection = house.connect(properties=Properties(authentication_method="nobody knows it"))
     await until(lambda: house.state(connection) is State.CLOSED)
     assert await house.code(connection) == ReasonCode.BAD_AUTHENTICATION_METHOD
 
 
-async def test_data_that_nobody_waits_for() -> None:
+async def test_an_unexpected_auth_is_a_protocol_error() -> None:
     house = scram_house()
     speaker = await inside(house)
     speaker.send(ReasonCode.CONTINUE_AUTHENTICATION, "c=biws")
@@ -151,7 +151,7 @@ async def test_data_that_nobody_waits_for() -> None:
     assert ended.reason_code == ReasonCode.PROTOCOL_ERROR
 
 
-async def test_who_leaves_in_the_middle_leaves_nothing() -> None:
+async def test_an_abandoned_exchange_leaves_no_state() -> None:
     house = scram_house()
     speaker = Speaker(house, ann())
     connection = speaker.connect()
@@ -162,7 +162,7 @@ async def test_who_leaves_in_the_middle_leaves_nothing() -> None:
     assert len(asyncio.all_tasks()) == 1
 
 
-async def test_once_more_on_the_open_connection() -> None:
+async def test_reauthentication_on_an_open_connection() -> None:
     house = scram_house()
     speaker = await inside(house)
     assert speaker.connection is not None
@@ -184,7 +184,7 @@ async def test_once_more_on_the_open_connection() -> None:
 
 @pytest.mark.mqtt(v5="4.12.1-2")
 @pytest.mark.parametrize(("username", "password"), [("ann", "wrong"), ("bob", "pencil")])
-async def test_who_fails_then_is_sent_away(username: str, password: str) -> None:
+async def test_failed_reauthentication_disconnects(username: str, password: str) -> None:
     house = scram_house()
     speaker = await inside(house)
     speaker.client = ScramClient([METHOD], username, password)

@@ -1,4 +1,4 @@
-"""A gateway on a real Kafka that asks who its clients are: in both versions, and while they are connected."""
+"""Access control on a real Kafka, in both protocol versions and on open connections."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ METHOD = "SCRAM-SHA-512"
 
 @pytest.fixture
 def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """A database's, and the environment that has gateways ask it."""
+    """A database URL, with the environment set so that gateways authenticate against it."""
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", "scram,basic")
     monkeypatch.setenv("SLUICEMQ_AUTH_SCRAM_SECRET", "a secret of some length")
     return f"sqlite:///{tmp_path}/identity.db"
@@ -72,7 +72,7 @@ def database(url: str) -> Iterator[Database]:
 
 @asynccontextmanager
 async def asking(address: MqttAddress, version: ProtocolVersion, **fields: Any) -> AsyncIterator[Raw]:
-    """A connection whose CONNECT is sent, whatever comes of it."""
+    """A connection that has sent its CONNECT."""
     async with raw_connection(address) as raw:
         raw.version = version
         raw.send(Connect(fields.pop("client_id", "c"), version, **fields))
@@ -80,14 +80,16 @@ async def asking(address: MqttAddress, version: ProtocolVersion, **fields: Any) 
 
 
 async def answer(address: MqttAddress, version: ProtocolVersion, **fields: Any) -> int:
-    """What CONNACK says."""
+    """The CONNACK's code."""
     async with asking(address, version, **fields) as raw:
         connack = await raw.packet()
         assert connack[:1] == b"\x20"
         return connack[3]
 
 
-async def test_who_gets_in_and_what_it_may_do(start: Starting, url: str, database: Database) -> None:
+async def test_clients_are_authenticated_and_authorized(
+    start: Starting, url: str, database: Database
+) -> None:
     _, gw1 = await start("gw1", database=url)
     for version, wrong, denied in ((V5, 0x86, 0x87), (V3_1_1, 4, 5)):
         assert await answer(gw1, version, **ANN) == 0
@@ -116,7 +118,7 @@ async def test_who_gets_in_and_what_it_may_do(start: Starting, url: str, databas
     )
 
 
-async def test_changes_hold_on_open_connections(start: Starting, url: str, database: Database) -> None:
+async def test_changes_apply_to_open_connections(start: Starting, url: str, database: Database) -> None:
     stored, blocks = StoredCredentials(database), BlockedClients(database)
     gateway, gw1 = await start("gw1", database=url)
     lasting = Properties(session_expiry_interval=600)
@@ -148,7 +150,9 @@ def with_data(message: str) -> Properties:
     return Properties(authentication_method=METHOD, authentication_data=message.encode())
 
 
-async def test_scram(start: Starting, url: str, database: Database) -> None:
+async def test_scram_authenticates_against_the_database(
+    start: Starting, url: str, database: Database
+) -> None:
     assert database.revisions()
     gateway, gw1 = await start("gw1", database=url)
     for password, reason in (("wrong", ReasonCode.NOT_AUTHORIZED), ("pencil", 0)):

@@ -1,4 +1,4 @@
-"""Filters that a client's rules do not allow: refused, and ended when the rules change; nothing of them is left."""
+"""Unauthorized filters are rejected, or removed completely when the rules change."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def test_each_filter_is_allowed_or_refused_alone(form: str) -> None:
     assert [one.filter for one in made.subscriptions] == [asked[0], asked[3]]
 
 
-async def test_what_is_allowed_no_more_is_ended_as_if_the_client_had() -> None:
+async def test_revoked_filters_are_unsubscribed() -> None:
     house, client = House(), PlayedClient(".*")
     house.subscribe(client, "a", "b", "$share/g/b")
     house.log.records.clear()
@@ -43,7 +43,7 @@ async def test_what_is_allowed_no_more_is_ended_as_if_the_client_had() -> None:
     assert client.answers == []
 
 
-async def test_a_session_that_goes_on_has_only_what_is_still_allowed() -> None:
+async def test_a_resumed_session_keeps_only_permitted_filters() -> None:
     house, client = House(), PlayedClient("a")
     kept = tuple(Subscription(filter, 1) for filter in ("a", "b"))
     resume(house, client, kept)
@@ -52,7 +52,7 @@ async def test_a_session_that_goes_on_has_only_what_is_still_allowed() -> None:
 
 
 async def test_an_administrator_is_not_bound_by_the_clients_rules() -> None:
-    """Nor does the client lose by them what it was given, until it asks for the same itself."""
+    """The rules do not revoke such a subscription until the client subscribes to it itself."""
     house, client = House(), PlayedClient("a")
     connection = cast(Connection, client)
     told: list[list[int]] = []

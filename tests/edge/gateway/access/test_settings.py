@@ -1,4 +1,4 @@
-"""When a gateway asks who its clients are; and what that costs where it does not."""
+"""When access control is enabled, and what it costs when disabled."""
 
 from __future__ import annotations
 
@@ -21,20 +21,22 @@ from edge.gateway.settings.config import GatewayConfig
         ({"SLUICEMQ_DATABASE": "sqlite:///x"}, True),
     ],
 )
-def test_asks_who(monkeypatch: pytest.MonkeyPatch, environment: dict[str, str], asks: bool) -> None:
+def test_which_settings_enable_access_control(
+    monkeypatch: pytest.MonkeyPatch, environment: dict[str, str], asks: bool
+) -> None:
     for name, value in environment.items():
         monkeypatch.setenv(name, value)
     assert GatewayConfig(node="gw1", kafka="k:1").asks_who is asks
 
 
-def test_no_one_reads_the_databases_password() -> None:
+def test_the_database_password_is_hidden() -> None:
     config = GatewayConfig(node="gw1", kafka="k:1", database="postgresql://u:secret@h/d")  # type: ignore[arg-type]
     assert "secret" not in f"{config!r}{config}"
     assert config.database is not None
     assert config.database.get_secret_value() == "postgresql://u:secret@h/d"
 
 
-def test_a_gateway_that_asks_nobody_loads_nothing_for_it() -> None:
+def test_identity_code_is_not_loaded_without_access_control() -> None:
     code = (
         "import sys, edge.gateway.gateway; "
         "print([n for n in ('identity.settings', 'argon2', 'jwt', 're2', 'httpx', 'scramp') if n in sys.modules])"

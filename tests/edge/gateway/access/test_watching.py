@@ -1,4 +1,4 @@
-"""Changes in a database reach connections that are open; who is turned away is on its list."""
+"""Database changes reach open connections, and rejected clients are recorded."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def database(tmp_path: Path) -> Iterator[Database]:
 
 
 class Watched(Guarded):
-    """Clients that are let in by stored credentials, whatever they show."""
+    """Clients that are accepted under stored credentials, whatever they present."""
 
     def __init__(self, database: Database) -> None:
         self.stored = StoredCredentials(database)
@@ -54,23 +54,23 @@ class Watched(Guarded):
         self.unauthorized = UnauthorizedClients(database)
 
     async def started(self) -> Access:
-        """Ready, and not looking by itself: the test says when."""
+        """Start without the polling timer; the test polls."""
         await self.access.start()
         return self.access
 
 
 async def look(house: Watched) -> None:
-    """Look for changes once."""
+    """Poll for changes once."""
     watching = house.access._watching
     assert watching is not None
     await watching.look()
 
 
 def _permissions(connection: Connection) -> Permissions | None:
-    return connection.permissions  # read anew: it may have changed
+    return connection.permissions  # reread: it may have changed
 
 
-async def test_changed_rules_hold_on_open_connections(database: Database) -> None:
+async def test_changed_rules_apply_to_open_connections(database: Database) -> None:
     house = Watched(database)
     await house.started()
     connection = await house.accept(will=Will("up/gone", b""))
@@ -89,7 +89,7 @@ async def test_changed_rules_hold_on_open_connections(database: Database) -> Non
     await house.access.close()
 
 
-async def test_without_credentials_nobody_stays(database: Database) -> None:
+async def test_removing_credentials_disconnects_their_client(database: Database) -> None:
     house = Watched(database)
     await house.started()
     connection = await house.accept()
@@ -104,7 +104,7 @@ async def test_without_credentials_nobody_stays(database: Database) -> None:
     "block",
     [Block(Subject.CLIENT_ID, "bad"), Block(Subject.CLIENT_ID, "b.*", True), Block(Subject.USERNAME, "eve")],
 )
-async def test_the_blocked_are_sent_away_and_kept_out(
+async def test_blocked_clients_are_disconnected_and_rejected(
     database: Database, block: Block, version: ProtocolVersion, code: int
 ) -> None:
     house = Watched(database)
@@ -123,10 +123,10 @@ async def test_the_blocked_are_sent_away_and_kept_out(
     await house.access.close()
 
 
-async def test_while_the_database_does_not_answer_what_is_known_holds(
+async def test_cached_rules_and_blocks_apply_during_a_database_outage(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Who is in stays in with its rules, who is blocked stays out; changes are taken up when it is back."""
+    """Connections, rules and blocks stay in effect; changes are applied after the outage."""
     house = Watched(database)
     await house.started()
     good = await house.accept("good")
@@ -149,7 +149,7 @@ async def test_while_the_database_does_not_answer_what_is_known_holds(
     await house.access.close()
 
 
-async def test_who_is_judged_while_rules_change_gets_them_too(database: Database) -> None:
+async def test_rules_changed_during_authentication_apply(database: Database) -> None:
     house = Watched(database)
     await house.started()
     waits = asyncio.Event()
@@ -175,7 +175,7 @@ async def test_who_is_judged_while_rules_change_gets_them_too(database: Database
     await house.access.close()
 
 
-async def test_who_was_turned_away_is_on_the_list(database: Database) -> None:
+async def test_rejected_clients_are_recorded(database: Database) -> None:
     house = Watched(database)
     house.blocks.put([Block(Subject.CLIENT_ID, "bad")])
     await house.started()

@@ -1,4 +1,4 @@
-"""The shell of a connection, over loopback sockets: who asks and takes no answers costs bounded memory (I10)."""
+"""A connection over loopback sockets: a client that reads no responses costs bounded memory (I10)."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from tests.edge.gateway.listeners.doorman import make_slow, open_door, unsent, w
 
 V5 = ProtocolVersion.V5
 PINGS = 2_000_000
-"""4 MB: more than sockets hold on the way."""
+"""4 MB: more than the socket buffers hold."""
 
 
-async def test_who_asks_on_and_takes_no_answers_is_not_read_until_it_does() -> None:
+async def test_reading_pauses_while_a_client_does_not_read_its_responses() -> None:
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
         writer.write(write_packet(Connect("c", V5), V5))
@@ -31,7 +31,7 @@ async def test_who_asks_on_and_takes_no_answers_is_not_read_until_it_does() -> N
         assert connection._transport is not None
         while connection._transport.is_reading():
             await within(doorman.read.get())
-        # What was heard when enough was heard; a socket is read by 256 KiB.
+        # Input read before the pause; a socket is read 256 KiB at a time.
         assert unsent(connection) - waiting < 65_536 + 2 * 262_144
         writer.transport.resume_reading()  # type: ignore[attr-defined]
         pongs = 0
@@ -43,8 +43,8 @@ async def test_who_asks_on_and_takes_no_answers_is_not_read_until_it_does() -> N
         writer.close()
 
 
-async def test_keep_alive_holds_for_who_is_slow_and_says_nothing() -> None:
-    """Not to read is no reason to be waited for."""
+async def test_keep_alive_applies_to_a_slow_idle_client() -> None:
+    """Not reading does not suspend the timeout."""
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
         writer.write(write_packet(Connect("c", ProtocolVersion.V3_1_1, keep_alive=1), ProtocolVersion.V3_1_1))

@@ -1,4 +1,4 @@
-"""Whose records are on their way into the log, and who hears when they are there."""
+"""Tracking each client's records in flight, and notifying waiters when they are durable."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from edge.gateway.connections.pending_records import PendingRecords
 
 
 class Setting:
-    """Notes, in order, what is called back."""
+    """Records callbacks in order."""
 
     def __init__(self) -> None:
         self.under_way = PendingRecords()
@@ -26,14 +26,14 @@ def finish(done, error=None):
     done(Result(error))
 
 
-def test_nobody_waits_for_nothing() -> None:
+def test_there_is_no_wait_without_pending_records() -> None:
     setting = Setting()
     setting.wait("c")
     assert setting.heard == ["settled"]
 
 
 @pytest.mark.parametrize("error", [None, FENCED.error], ids=str)
-def test_the_last_record_wakes_all_who_wait_once(error) -> None:
+def test_the_last_record_wakes_each_waiter_once(error) -> None:
     setting = Setting()
     records = [setting.begin("c"), setting.begin("c")]
     setting.wait("c", "first")
@@ -55,7 +55,7 @@ def test_clients_do_not_wait_for_one_another() -> None:
     assert setting.heard == ["c's record", "settled"]
 
 
-def test_what_is_begun_by_who_was_woken_is_waited_for_anew() -> None:
+def test_a_record_started_by_a_woken_waiter_needs_a_new_wait() -> None:
     setting = Setting()
     first = setting.begin("c")
     later = []

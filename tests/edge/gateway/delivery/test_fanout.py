@@ -1,4 +1,4 @@
-"""Fan-out: whatever a router writes, and however often, each client gets each message once, by all of its filters."""
+"""Fan-out: each client gets each message once for all its filters, even if the router replays it."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ Got = tuple[bytes, int, bool, tuple[int, ...]]
 
 
 class PlayedClient:
-    """What the fan-out knows of a connection, with the client's end in the test's hand."""
+    """The fan-out's view of a connection; the test controls the client side."""
 
     is_slow = False
     outflow: Outflow | None = None
@@ -64,7 +64,7 @@ class PlayedClient:
 
 @dataclass(frozen=True)
 class Sent:
-    """A message in `tbmq.msg.all`; its payload is its place."""
+    """A message in `tbmq.msg.all`; its payload is its partition and offset."""
 
     place: tuple[int, int]
     topic: str
@@ -136,7 +136,7 @@ class Setting:
             self.fanout.take([cast(Message, Record(sent, filter))])
 
     def got(self, client_id: str) -> list[Got]:
-        """What a client has got since."""
+        """The client's messages since the last call."""
         return list(map(shown, self.clients[client_id].publishes()))
 
 
@@ -145,7 +145,7 @@ def shown(message: Publish) -> Got:
     return message.payload, message.qos, message.retain, identifiers
 
 
-async def test_one_copy_by_all_filters_and_one_for_whoever_holds_one() -> None:  # M14, M15
+async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> None:  # M14, M15
     here = Setting(PlayedClient("c"), PlayedClient("d"))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=1))
     here.subscribe("c", "a/+", Subscription(2, subscription_id=2, retain_as_published=True))
@@ -160,7 +160,7 @@ async def test_one_copy_by_all_filters_and_one_for_whoever_holds_one() -> None: 
     assert here.counters.repeated_records == 4
 
 
-async def test_by_every_filter_alone() -> None:
+async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> None:
     """The record of a filter may be the only one: the router does not know of the others yet."""
     for filter in ("a/b", "a/+"):
         here = Setting(PlayedClient("c"))
@@ -170,7 +170,7 @@ async def test_by_every_filter_alone() -> None:
         assert here.got("c") == [(b"0:0", 1, False, (3,))]
 
 
-async def test_ones_own_message_by_a_filter_without_no_local() -> None:  # M53
+async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:  # M53
     here = Setting(PlayedClient("c"))
     here.subscribe("c", "#", Subscription(2, no_local=True, retain_as_published=True, subscription_id=1))
     here.take(Sent((0, 0), "a/b", publisher="c", retain=True), "#")
@@ -179,7 +179,7 @@ async def test_ones_own_message_by_a_filter_without_no_local() -> None:  # M53
     assert here.got("c") == [(b"0:1", 0, False, (2,))]
 
 
-async def test_what_comes_by_the_persisted_log_does_not_come_by_qos_0_as_well() -> None:
+async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
     here = Setting(PlayedClient("c", is_kept=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
@@ -190,10 +190,10 @@ async def test_what_comes_by_the_persisted_log_does_not_come_by_qos_0_as_well() 
 
 
 async def test_a_subscription_that_is_newer_than_the_message_does_not_hold_it_back() -> None:
-    """That was published before it, so nothing of it stands in the log."""
+    """The message predates the subscription, so the persisted log has no record of it."""
     here = Setting(PlayedClient("c", is_kept=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
-    here.marks.see(0, 5)  # as a reader of another log tells
+    here.marks.see(0, 5)  # as reported by the reader of another log
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
     here.take(Sent((0, 5), "a/b", 1), "a/+")
     assert here.got("c") == [(b"0:5", 0, False, (1,))]
@@ -208,7 +208,7 @@ HELD = st.dictionaries(st.sampled_from(FILTERS), OPTIONS, max_size=5)
 
 @dataclass
 class Router:
-    """One life of the router: it writes each message's records in an order of its own, from some message on."""
+    """One router incarnation, with its own start offset and its own order of each message's records."""
 
     records: list[tuple[int, Sent, str]] = field(default_factory=list)
 
@@ -267,7 +267,7 @@ def runs(draw: st.DrawFn) -> Run:
 
 
 def interleaved(run: Run, turns: list[int]) -> Iterator[tuple[int, Sent, str]]:
-    """Now some of the one router, now some of the other, each in order; the second begins where the first has been."""
+    """Interleave two routers, each in order; the second starts at an offset that the first has reached."""
     first, second = (list(router.records) for router in run.routers)
     begins = second[0][0] if second else 0
     while first and first[0][0] < begins:
@@ -302,7 +302,7 @@ async def check(run: Run, records: Iterable[tuple[int, Sent, str]]) -> None:
             mine = [one for one in got if one[0] == b"%d:%d" % sent.place]
             expect(client, number, sent, mine, run)
         for partition in (0, 1):
-            # Two topics may change places where one of the routers alone knew the filter: nobody was owed that.
+            # Two topics may be reordered if only one router knew the filter; no order is guaranteed then.
             for topic in ("a/b", "a/c", "b"):
                 places = [
                     b"%d:%d" % one.place
@@ -313,7 +313,7 @@ async def check(run: Run, records: Iterable[tuple[int, Sent, str]]) -> None:
 
 
 def expect(client: str, number: int, sent: Sent, mine: list[Got], run: Run) -> None:
-    """One copy by all that count; what is made at about the same time may count or not."""
+    """One copy for all applicable filters; a concurrent subscription may or may not apply."""
     before = run.held[client]
     after = dict(before)
     if run.late[0] == client:
@@ -328,7 +328,7 @@ def expect(client: str, number: int, sent: Sent, mine: list[Got], run: Run) -> N
 
 
 def by(held: dict[str, Subscription], client: str, sent: Sent) -> tuple[int, bool, tuple[int, ...]] | None:
-    """QoS, RETAIN and identifiers, told from the plainest rules; None for no copy."""
+    """The expected QoS, RETAIN and identifiers; None for no copy."""
     counting: Collection[Subscription] = [
         one
         for filter, one in held.items()
@@ -345,7 +345,7 @@ def by(held: dict[str, Subscription], client: str, sent: Sent) -> tuple[int, boo
     )
 
 
-async def test_what_is_above_a_clients_rate_is_dropped_at_qos_0() -> None:
+async def test_qos_0_above_a_clients_rate_is_dropped() -> None:
     slow, other = PlayedClient("c"), PlayedClient("d")
     here = Setting(slow, other)
     rate = Rate([Window(2, 3_600)])

@@ -14,7 +14,9 @@ from tests.nodes import Cluster, Starting
 pytestmark = pytest.mark.live
 
 
-async def test_nothing_is_skipped(cluster: Cluster, start: Starting, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_late_downlink_assignment_skips_nothing(
+    cluster: Cluster, start: Starting, monkeypatch: pytest.MonkeyPatch
+) -> None:
     late = []
     start_now = LogReader.start
     monkeypatch.setattr(

@@ -1,4 +1,4 @@
-"""Copies and live messages of one topic in a session's log: what is behind is not sent."""
+"""Retained copies and live messages of one topic in a session's log: stale ones are not sent."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ def sent(*messages: Message) -> list[int]:
     ]
 
 
-def test_behind_a_copy_for_a_new_subscription_only_what_is_newer_comes() -> None:
+def test_only_newer_messages_follow_a_new_subscriptions_copy() -> None:
     assert sent(copy(5), live(4), live(5), live(6)) == [5, 6]
     assert sent(copy(5), live(4, "u")) == [5, 4]
 
 
-def test_a_subscription_that_was_there_before_loses_no_live_message() -> None:
+def test_an_existing_subscription_loses_no_live_message() -> None:
     assert sent(copy(5, b"again"), live(4), live(5), live(6)) == [5, 4, 5, 6]
     assert sent(live(5), copy(5, b"again")) == [5, 5]
 
@@ -48,12 +48,12 @@ def test_a_copy_behind_a_live_message_is_not_sent() -> None:
     assert sent(live(6), copy(5, b"again")) == [6]
 
 
-def test_of_two_copies_the_older_does_not_come_behind_the_newer() -> None:
+def test_an_older_copy_never_follows_a_newer_one() -> None:
     assert sent(copy(6), copy(5)) == [6]
     assert sent(copy(5), copy(5), copy(6)) == [5, 5, 6]  # subscribed twice, sent twice
 
 
-def test_a_filter_that_was_there_before_keeps_its_messages_beside_a_new_one() -> None:
+def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
     newest = Newest()
     assert not newest.is_behind(copy(5), held("#"))
     assert not newest.is_behind(
@@ -64,7 +64,7 @@ def test_a_filter_that_was_there_before_keeps_its_messages_beside_a_new_one() ->
     assert newest.is_behind(copy(5, b"again"), held("#"))  # it came by the other filter
 
 
-def test_what_is_remembered_is_bounded() -> None:
+def test_remembered_offsets_are_bounded() -> None:
     newest = Newest()
     for number in range(2 * newest_module._REMEMBERED):
         newest.is_behind(live(number, f"t/{number}"), held("#"))

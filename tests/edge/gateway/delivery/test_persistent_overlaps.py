@@ -1,4 +1,4 @@
-"""A kept client whose filters overlap: one copy of each message, by the downlink or by the log, never by both."""
+"""A persistent client with overlapping filters gets each message from the downlink or the log, never both."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.edge.gateway.delivery.test_fanout import HELD, PlayedClient, Record, 
 
 
 class KeptClient(PlayedConnection):
-    """Of both ways at once."""
+    """A client of both delivery paths."""
 
     is_kept = True
     is_slow = False
@@ -56,7 +56,7 @@ ORDERS = st.permutations(["a/b", "a/+", "a/#", "#", "+/b", "b"])
 
 
 @given(MESSAGES, HELD, ORDERS, ORDERS, st.integers(0, 8), st.integers(0, 40))
-def test_one_copy(
+def test_overlapping_filters_give_one_copy_across_both_paths(
     sent: list[Sent],
     held: dict[str, Subscription],
     first: list[str],

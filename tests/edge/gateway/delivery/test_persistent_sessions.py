@@ -1,4 +1,4 @@
-"""What a session needs before its client is let in: its exchanges settled, its subscriptions leading here."""
+"""A client is accepted only after its QoS 2 exchanges are recovered and its subscriptions rerouted."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ GRANTED = Granted(
 
 
 class Resuming:
-    """One connection, whose surroundings finish what they are asked for when the test says so."""
+    """One connection, with fakes whose operations the test completes."""
 
     def __init__(self, client_type: str = DEVICE, *, is_persistent: bool = True) -> None:
         self.done: list[str] = []
@@ -50,7 +50,7 @@ class Resuming:
         kept.resume(connection, GRANTED, lambda _flows: self.done.append("let in"))
 
     def make_ready(self) -> None:
-        """What is to be looked up of the session is found."""
+        """Complete the session lookup."""
         [(query, answered)] = self.link.unanswered
         assert query.exchanges == GRANTED.inbound
         answered(ExchangesRecovered(()))
@@ -58,7 +58,7 @@ class Resuming:
             self.finish()
 
     def finish(self) -> None:
-        """What was asked for last is done."""
+        """Complete the latest operation."""
         self.waiting.pop()()
 
     def _serve(self, _connection: object, _granted: Granted, done: Callable[[], None]) -> None:
@@ -71,8 +71,8 @@ class Resuming:
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
-def test_a_client_is_let_in_when_its_subscriptions_lead_here(client_type: str) -> None:
-    """And is fed from then on: what is fed to who is not in yet would never be sent."""
+def test_a_client_is_accepted_after_its_subscriptions_are_rerouted(client_type: str) -> None:
+    """Its feed starts only then: messages fed before acceptance would never be sent."""
     resuming = Resuming(client_type)
     resuming.make_ready()
     assert resuming.done == ["served"]
@@ -81,7 +81,7 @@ def test_a_client_is_let_in_when_its_subscriptions_lead_here(client_type: str) -
     assert resuming.done == ["served", "attached", "let in"]
 
 
-def test_so_is_who_lets_its_session_end() -> None:
+def test_a_non_persistent_resume_also_waits_for_rerouting() -> None:
     resuming = Resuming(is_persistent=False)
     assert resuming.done == ["served"]
     assert not resuming.connection.is_kept
@@ -90,7 +90,7 @@ def test_so_is_who_lets_its_session_end() -> None:
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
-def test_who_has_gone_meanwhile_is_not_served(client_type: str) -> None:
+def test_a_client_that_disconnected_meanwhile_is_not_served(client_type: str) -> None:
     resuming = Resuming(client_type)
     resuming.connection.core.state = State.CLOSED
     resuming.make_ready()
@@ -98,7 +98,7 @@ def test_who_has_gone_meanwhile_is_not_served(client_type: str) -> None:
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])
-def test_who_goes_while_its_subscriptions_come_here_is_not_fed(client_type: str) -> None:
+def test_a_client_that_disconnects_during_rerouting_gets_no_feed(client_type: str) -> None:
     resuming = Resuming(client_type)
     resuming.make_ready()
     resuming.connection.core.state = State.CLOSED

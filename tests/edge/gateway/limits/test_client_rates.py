@@ -1,4 +1,4 @@
-"""Rates of clients: what each is sent, and when, and what it may publish, connection after connection."""
+"""Per-client publish and delivery rates, across reconnects."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ both_versions = pytest.mark.parametrize("version", [V3_1_1, V5])
 
 
 class Limited(House):
-    """A gateway's clients, held to rates, on a clock that the test moves."""
+    """A gateway's rate-limited clients, on a fake clock."""
 
     def __init__(self, **settings: Any) -> None:
         super().__init__()
@@ -48,7 +48,7 @@ class Limited(House):
     def delivery_completed(self, *_: Any) -> None: ...
 
     async def pass_time(self, seconds: float) -> None:
-        """Whatever is due is done."""
+        """Advance the clock and run the timers that are due."""
         self.now += seconds
         for _ in range(5):
             await asyncio.sleep(0)
@@ -69,7 +69,7 @@ def outgoing(config: str) -> dict[str, Any]:
 
 
 @both_versions
-async def test_what_is_owed_waits_and_comes_in_order(version: ProtocolVersion) -> None:
+async def test_qos_1_above_the_rate_waits_in_order(version: ProtocolVersion) -> None:
     house = Limited(**outgoing("2:10"))
     client = house.connected(version=version)
     asked: list[None] = []
@@ -83,11 +83,11 @@ async def test_what_is_owed_waits_and_comes_in_order(version: ProtocolVersion) -
     await house.pass_time(60)
     assert got(client) == [3]
     send(client, *range(4, 7))
-    assert got(client) == [4]  # the fourth went but a moment ago
+    assert got(client) == [4]  # the fourth was only just sent
 
 
 @both_versions
-async def test_what_is_not_is_dropped(version: ProtocolVersion) -> None:
+async def test_qos_0_above_the_rate_is_dropped(version: ProtocolVersion) -> None:
     house = Limited(**outgoing("2:10"))
     client = house.connected(version=version)
     assert client.outflow is not None
@@ -99,7 +99,7 @@ async def test_what_is_not_is_dropped(version: ProtocolVersion) -> None:
     assert not client.outflow.take()
 
 
-async def test_whose_connection_ends_is_not_waited_for() -> None:
+async def test_a_closed_connection_is_not_woken() -> None:
     house = Limited(**outgoing("1:10"))
     client = house.connected()
     send(client, 0, 1)
@@ -109,8 +109,8 @@ async def test_whose_connection_ends_is_not_waited_for() -> None:
     assert house.woken == []
 
 
-async def test_a_new_connection_has_what_the_one_before_left() -> None:
-    """Else who is disconnected for its rate would only have to come back."""
+async def test_a_reconnect_keeps_the_remaining_allowance() -> None:
+    """Otherwise a client could evade its limit by reconnecting."""
     house = Limited(**outgoing("1:10"), incoming_rate_enabled=True, incoming_rate_config="1:10")
     for number in range(3):
         client = house.connected(clean_start=True)
@@ -127,13 +127,13 @@ async def test_a_new_connection_has_what_the_one_before_left() -> None:
     assert take(house.connected().incoming, house.now)
 
 
-async def test_a_persistent_device_has_a_rate_of_its_own_for_what_is_kept_for_it() -> None:
+async def test_a_device_has_a_separate_rate_for_persisted_messages() -> None:
     house = Limited(stored_rate_enabled=True, stored_rate_config="1:10")
     passing = house.connected(clean_start=True)
     assert (passing.outflow, passing.incoming) == (None, ())
     device = house.connected(client_id="device", properties=Properties(session_expiry_interval=60))
     assert device.outflow is not None
-    assert all(device.outflow.take() for _ in range(10))  # QoS 0 is not kept
+    assert all(device.outflow.take() for _ in range(10))  # QoS 0 is not persisted
     assert device.core.can_deliver_as(1)
     device.core.deliver_as(1, OutgoingMessage("t", b"1"), 1)
     assert not device.core.can_deliver_as(2)
@@ -148,7 +148,7 @@ async def test_a_persistent_device_has_a_rate_of_its_own_for_what_is_kept_for_it
     assert application.outflow is None
 
 
-async def test_in_total_both_directions_count_and_what_is_owed_waits_for_nobody() -> None:
+async def test_the_total_rate_counts_both_directions_but_delays_no_delivery() -> None:
     house = Limited(total_rate_enabled=True, total_rate_config="4:8")
     one, other = house.connected(), house.connected(client_id="other")
     assert take(one.incoming, house.now)
@@ -157,7 +157,7 @@ async def test_in_total_both_directions_count_and_what_is_owed_waits_for_nobody(
     send(other, *range(4))
     assert got(other) == [0, 1, 2, 3]
     assert not take(one.incoming, house.now)
-    await house.pass_time(4)  # two come back, and six are owed of four
+    await house.pass_time(4)  # two tokens refill, but six of four were spent
     assert not take(one.incoming, house.now)
     assert not other.outflow.take()
     await house.pass_time(2.1)
@@ -165,5 +165,5 @@ async def test_in_total_both_directions_count_and_what_is_owed_waits_for_nobody(
     assert not take(one.incoming, house.now)
 
 
-async def test_nothing_limited_is_nothing_made() -> None:
+async def test_no_limiter_is_created_without_limits() -> None:
     assert open_rates(GatewayConfig(node="gw1", kafka="none"), lambda _: None) is None

@@ -1,4 +1,4 @@
-"""Connections in a time: whose address counts as whose."""
+"""Connection rates, per address and in total."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from edge.gateway.limits.rate import Window
         ("proxy.example", "proxy.example"),
     ],
 )
-def test_whose_an_address_is(host: str, origin: str) -> None:
+def test_addresses_map_to_rate_keys(host: str, origin: str) -> None:
     assert origin_of(host) == origin
 
 
@@ -29,12 +29,12 @@ def test_each_address_has_its_own_rate() -> None:
     assert [rates.admit("2001:db8::1", 0.0), rates.admit("2001:db8::ffff", 0.0)] == [True, True]
     assert not rates.admit("2001:db8::2", 0.0)
     assert rates.admit("2001:db8:0:1::2", 0.0)
-    assert not rates.admit("2001:db8::2", 29.0)  # refused ones count for nothing …
-    assert rates.admit("2001:db8::2", 30.1)  # … so it may come when it could have
+    assert not rates.admit("2001:db8::2", 29.0)  # rejected attempts do not count …
+    assert rates.admit("2001:db8::2", 30.1)  # … so they do not extend the wait
     assert rates.wait(0.0) == 0.0
 
 
-def test_all_together() -> None:
+def test_the_total_connection_rate_imposes_a_wait() -> None:
     rates = ConnectionRates([Window(1, 2)], [])
     assert rates.wait(0.0) == 0.0
     rates.accepted(0.0)

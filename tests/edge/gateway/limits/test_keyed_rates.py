@@ -1,4 +1,4 @@
-"""Rates by key: nobody gains by going and coming back, and who stays away costs nothing."""
+"""Rates by key: reconnecting does not reset a rate, and idle keys cost no memory."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from edge.gateway.limits.keyed_rates import KeyedRates
 from edge.gateway.limits.rate import Window, take
 
 
-def test_who_is_back_soon_has_what_was_left() -> None:
+def test_a_key_that_returns_soon_keeps_its_remaining_allowance() -> None:
     rates = KeyedRates([Window(2, 10)])
     assert take([rates.of("a", 0.0)], 0.0)
     assert take([rates.of("a", 0.0)], 0.0)
@@ -20,7 +20,7 @@ def test_who_is_back_soon_has_what_was_left() -> None:
     assert take([rates.of("a", 10.1)], 10.1)
 
 
-def test_who_was_long_there_has_it_too() -> None:
+def test_a_long_held_key_keeps_its_remaining_allowance() -> None:
     rates = KeyedRates([Window(1, 10)])
     held = rates.of("a", 0.0)
     for now in range(1, 100):
@@ -33,7 +33,7 @@ def test_who_was_long_there_has_it_too() -> None:
     assert not rates.of("a", 100.0).allows(100.0)
 
 
-def test_what_is_not_used_is_forgotten() -> None:
+def test_unused_keys_are_evicted() -> None:
     rates = KeyedRates([Window(1, 10)])
     for number in range(1_000):
         rates.of(f"{number}", number)
@@ -46,8 +46,8 @@ def test_what_is_not_used_is_forgotten() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.floats(0, 7)), max_size=200))
-def test_forgetting_makes_no_difference(steps: list[tuple[str, float]]) -> None:
-    """Beside rates that are kept for ever."""
+def test_eviction_does_not_change_decisions(steps: list[tuple[str, float]]) -> None:
+    """Compared with rates that are never evicted."""
     window = Window(3, 5)
     rates, kept = KeyedRates([window]), {key: KeyedRates([window]).of(key, 0.0) for key in "ab"}
     now = 0.0

@@ -1,4 +1,4 @@
-"""Limits on two gateways and one Kafka: whoever decides, all sessions count; and what clients see of it."""
+"""Limits on two gateways and one Kafka, as clients see them."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.live
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
-_PATIENCE = 90  # seconds for what takes some ten milliseconds
+_PATIENCE = 90  # seconds; it normally takes tens of milliseconds
 
 
 async def refusal(address: MqttAddress, client_id: str, expiry: int = 300, **fields: Any) -> str:
-    """Why a client is not let in; empty when it is, and stays."""
+    """The rejection reason; empty if the client is accepted, in which case it stays connected."""
     try:
         await join(address, client_id, expiry, **fields)
     except ConnectionLostError as error:
@@ -33,7 +33,7 @@ async def refusal(address: MqttAddress, client_id: str, expiry: int = 300, **fie
 
 
 async def refused(where: Sequence[MqttAddress], name: Callable[[], str]) -> str:
-    """Connect new clients, by turns here and there, until one is turned away: what was just granted may come on top."""
+    """Connect to alternating gateways until one rejects; recent grants may exceed the quota."""
     async with asyncio.timeout(_PATIENCE):
         for address in cycle(where):
             if told := await refusal(address, name()):
@@ -48,7 +48,7 @@ async def end(address: MqttAddress, client_id: str) -> None:
 
 
 @pytest.mark.mqtt(v3="3.2.2-4 3.2.2-5", v5="3.2.2-7")
-async def test_quotas_are_the_clusters(start: Starting, unique: Callable[[str], str]) -> None:
+async def test_quotas_are_cluster_wide(start: Starting, unique: Callable[[str], str]) -> None:
     quotas: dict[str, Any] = {"sessions_limit": 6, "applications_limit": 1, "application_clients": "app.*"}
     (_, one), (_, other) = await asyncio.gather(start("gw1", **quotas), start("gw2", **quotas))
     where = (one, other)
@@ -62,7 +62,7 @@ async def test_quotas_are_the_clusters(start: Starting, unique: Callable[[str], 
     devices[0].drop()
     await devices[0].ended
     returned = await join(other, name, 300)
-    assert present(returned)  # who has a session may always come back
+    assert present(returned)  # an existing session may always reconnect
     assert "0x97" in await refusal(other, unique("more"))
 
     for device in devices:
@@ -73,7 +73,7 @@ async def test_quotas_are_the_clusters(start: Starting, unique: Callable[[str], 
 
 
 @pytest.mark.mqtt(v3="3.3.5-2")
-async def test_what_is_published_above_the_rate(start: Starting, unique: Callable[[str], str]) -> None:
+async def test_publishes_above_the_rate_are_rejected(start: Starting, unique: Callable[[str], str]) -> None:
     rate = {"incoming_rate_enabled": True, "incoming_rate_config": "3:3600"}
     _, address = await start("gw1", **rate)
     client = await join(address, unique("v5"), clean_start=True)
@@ -81,7 +81,7 @@ async def test_what_is_published_above_the_rate(start: Starting, unique: Callabl
     assert [reason in (0, 0x10) for reason in reasons] == [True, True, True, False, False]
     assert reasons[3:] == [0x97, 0x97]
     client.publish("t")
-    await client.ping()  # it stays
+    await client.ping()  # still connected
     older = await join(address, unique("v3"), version=V3_1_1, clean_start=True)
     for _ in range(3):
         await older.publish("t", qos=1)
@@ -89,4 +89,4 @@ async def test_what_is_published_above_the_rate(start: Starting, unique: Callabl
         await older.publish("t", qos=1)
     again = await join(address, older._name, version=V3_1_1, clean_start=True)
     with pytest.raises(ConnectionLostError):
-        await again.publish("t", qos=1)  # it gains nothing by coming back
+        await again.publish("t", qos=1)  # reconnecting does not reset the rate

@@ -1,4 +1,4 @@
-"""Rates: what windows allow, and never more, whatever the clock does."""
+"""Rates never exceed their windows, whatever the clock does."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from edge.gateway.limits.rate import Rate, Window, parse_windows, take
 
 
-def test_how_it_is_written() -> None:
+def test_rates_are_parsed() -> None:
     assert parse_windows("10:1,300:60") == (Window(10, 1), Window(300, 60))
     assert parse_windows(" 1:2 , ") == (Window(1, 2),)
     assert parse_windows("") == ()
@@ -18,12 +18,12 @@ def test_how_it_is_written() -> None:
 @pytest.mark.parametrize(
     "text", ["10", "10:", ":1", "0:1", "1:0", "-1:1", "1.5:1", "1:1:1", "1:1;2:2", "٣:1"]
 )
-def test_what_is_no_rate_says_what_to_write(text: str) -> None:
+def test_an_invalid_rate_is_rejected_with_the_expected_format(text: str) -> None:
     with pytest.raises(ValueError, match="write count:seconds, such as 10:1,300:60"):
         parse_windows(text)
 
 
-def test_all_windows_have_to_allow_it() -> None:
+def test_every_window_must_have_capacity() -> None:
     rate = Rate(parse_windows("2:1,3:60"))
     assert [take([rate], 5.0) for _ in range(3)] == [True, True, False]
     assert rate.wait(5.0) == pytest.approx(0.5, abs=1e-5)
@@ -36,10 +36,10 @@ def test_several_rates_give_all_or_nothing() -> None:
     wide, narrow = Rate([Window(2, 1)]), Rate([Window(1, 1)])
     assert take([wide, narrow], 0.0)
     assert not take([wide, narrow], 0.0)
-    assert take([wide], 0.0)  # what the other refused cost it nothing
+    assert take([wide], 0.0)  # the other rate's rejection cost no token
 
 
-def test_what_went_without_asking_is_waited_for() -> None:
+def test_overspending_extends_the_wait() -> None:
     rate = Rate([Window(10, 1)])
     for _ in range(30):
         rate.spend(0.0)
@@ -58,7 +58,9 @@ gaps = st.lists(st.floats(0, 20) | st.just(0.0), min_size=1, max_size=200)
 
 
 @given(st.lists(windows, min_size=1, max_size=3), gaps, st.floats(0, 1e7))
-def test_in_no_time_more_than_a_window_allows(allowed: list[Window], gaps: list[float], start: float) -> None:
+def test_no_interval_exceeds_a_windows_allowance(
+    allowed: list[Window], gaps: list[float], start: float
+) -> None:
     rate, now = Rate(allowed), start
     went: list[float] = []
     for gap in gaps:
@@ -73,9 +75,7 @@ def test_in_no_time_more_than_a_window_allows(allowed: list[Window], gaps: list[
 
 
 @given(st.lists(windows, min_size=1, max_size=3), gaps, st.floats(0, 1e7))
-def test_the_wait_is_what_it_says_and_no_longer(
-    allowed: list[Window], gaps: list[float], start: float
-) -> None:
+def test_the_reported_wait_is_exact(allowed: list[Window], gaps: list[float], start: float) -> None:
     rate, now = Rate(allowed), start
     for gap in gaps:
         now += gap
@@ -89,7 +89,7 @@ def test_the_wait_is_what_it_says_and_no_longer(
 
 
 @given(windows)
-def test_who_has_done_nothing_for_a_window_may_do_all_of_it(window: Window) -> None:
+def test_an_idle_window_restores_the_full_allowance(window: Window) -> None:
     rate = Rate([window])
     for start in (0.0, 1e6, 1e6 + window.seconds):
         assert sum(take([rate], start) for _ in range(window.count + 1)) == window.count

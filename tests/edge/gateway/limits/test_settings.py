@@ -15,7 +15,7 @@ def config(**fields: object) -> GatewayConfig:
     return GatewayConfig(node="gw1", kafka="none", **fields)  # type: ignore[arg-type]
 
 
-def test_nothing_is_limited_unless_asked_for() -> None:
+def test_nothing_is_limited_by_default() -> None:
     plain = config()
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
@@ -23,7 +23,7 @@ def test_nothing_is_limited_unless_asked_for() -> None:
     assert plain.longest_sessions == Longest(604_800, 604_800)
 
 
-def test_their_names(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_limits_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("MQTT_INCOMING", "MQTT_OUTGOING", "MQTT_TOTAL", "MQTT_DEVICE_PERSISTED_MSGS"):
         monkeypatch.setenv(f"{name}_RATE_LIMITS_ENABLED", "true")
     given = config()
@@ -49,6 +49,6 @@ def test_their_names(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("field", ["incoming_rate_config", "total_rate_config", "address_rate"])
-def test_what_is_no_rate_is_said_at_the_start(field: str) -> None:
+def test_an_invalid_rate_is_rejected_at_startup(field: str) -> None:
     with pytest.raises(ValidationError, match="write count:seconds"):
         config(**{field: "ten a second"})

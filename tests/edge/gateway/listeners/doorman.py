@@ -1,4 +1,4 @@
-"""A gateway that lets everybody in and takes note, for tests of what a client's bytes go through before it."""
+"""A fake gateway that accepts every client and records events, for transport tests."""
 
 from __future__ import annotations
 
@@ -30,19 +30,19 @@ from telemetry.counters import Counters
 
 T = TypeVar("T")
 MESSAGE_BYTES = 4_096
-"""Of a WebSocket message."""
+"""The size limit of a WebSocket message."""
 UNSENT_BYTES = 65_536
-"""That wait for a socket before its client is slow."""
+"""Buffered bytes at which a client counts as slow."""
 
 
 async def within(awaitable: Awaitable[T]) -> T:
-    """Wait for what must come."""
+    """Await with a timeout."""
     async with asyncio.timeout(30):
         return await awaitable
 
 
 class Shell(Connection):
-    """A client's, which tells when its socket is closed."""
+    """A connection that reports when its socket closes."""
 
     def connection_lost(self, exc: Exception | None) -> None:
         """See `Connection`."""
@@ -52,7 +52,7 @@ class Shell(Connection):
 
 @dataclass
 class Doorman:
-    """A gateway that lets everybody in and takes note; the connections' `Handler`."""
+    """A connection `Handler` that accepts every client and records events."""
 
     limits: ServerLimits
     outbox: Outbox = field(default_factory=Outbox)
@@ -63,11 +63,11 @@ class Doorman:
     closed: asyncio.Queue[None] = field(default_factory=asyncio.Queue)
     counters: Counters = field(default_factory=Counters)
     arrived: Callable[[Connection], None] | None = None
-    """Called when somebody was let in."""
+    """Called when a client is accepted."""
     port: int = 0
 
     def over_tcp(self) -> Connection:
-        """A new client's shell."""
+        """The protocol object for a new client."""
         return Shell(self, self.limits, self.outbox, UNSENT_BYTES)
 
     def over_websocket(self) -> WebSocket:
@@ -113,7 +113,7 @@ class Doorman:
 
 @asynccontextmanager
 async def open_door(limits: ServerLimits, *, websocket: bool) -> AsyncIterator[Doorman]:
-    """A doorman who listens."""
+    """A listening fake gateway."""
     doorman = Doorman(limits)
     shell = doorman.over_websocket if websocket else doorman.over_tcp
     server = await asyncio.get_running_loop().create_server(shell, "127.0.0.1", 0)
@@ -128,7 +128,7 @@ async def open_door(limits: ServerLimits, *, websocket: bool) -> AsyncIterator[D
 
 @asynccontextmanager
 async def open_listeners(**settings: Any) -> AsyncIterator[tuple[Doorman, Listeners]]:
-    """A doorman behind a gateway's listeners, on free ports unless told otherwise; nothing of it is left at the end."""
+    """A fake gateway behind real listeners, by default on free ports; cleans up on exit."""
     ports = {"port": 0, "tls_port": 0, "ws_port": 0, "wss_port": 0}
     config = GatewayConfig(node="gw1", kafka="none", **(ports | settings))
     doorman = Doorman(ServerLimits(connect_timeout=config.connect_timeout))
@@ -145,7 +145,7 @@ async def open_listeners(**settings: Any) -> AsyncIterator[tuple[Doorman, Listen
 
 
 def make_slow(connection: Connection) -> int:
-    """Send numbered messages of 100,000 bytes to who does not read until its socket takes no more; tells how many."""
+    """Send numbered 100,000-byte messages until the socket is full; returns their count."""
     sent = 0
     while not connection.is_slow:
         connection.core.deliver(OutgoingMessage("t", b"%08d" % sent + bytes(100_000)), 0)

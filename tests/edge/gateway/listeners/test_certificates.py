@@ -1,4 +1,4 @@
-"""PEM files of listeners: what can't be used says what to change, and a change is taken up when it is whole."""
+"""Listener PEM files: errors give the remedy, and changes are loaded once complete."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
     return Authority(tmp_path_factory.mktemp("authority"))
 
 
-def test_a_key_in_a_file_of_its_own_with_a_password_or_in_the_certificates(
+def test_a_key_may_be_separate_encrypted_or_in_the_certificate_file(
     authority: Authority, tmp_path: Path
 ) -> None:
     own, locked = authority.issue("own"), authority.issue("locked", password="secret")
@@ -39,7 +39,9 @@ def test_a_key_in_a_file_of_its_own_with_a_password_or_in_the_certificates(
 @pytest.mark.parametrize(
     ("auth", "mode"), [(ClientAuth.OPTIONAL, ssl.CERT_OPTIONAL), (ClientAuth.REQUIRED, ssl.CERT_REQUIRED)]
 )
-def test_clients_certificates(authority: Authority, auth: ClientAuth, mode: ssl.VerifyMode) -> None:
+def test_client_auth_sets_the_verify_mode_and_authorities(
+    authority: Authority, auth: ClientAuth, mode: ssl.VerifyMode
+) -> None:
     own = authority.issue("own")
     files = CertificateFiles(own.certificate, own.key, client_auth=auth, client_authorities=authority.root)
     context = Certificates("TLS", files).context
@@ -47,7 +49,7 @@ def test_clients_certificates(authority: Authority, auth: ClientAuth, mode: ssl.
     assert [each["subject"] for each in context.get_ca_certs()] == [((("commonName", "root"),),)]
 
 
-def test_what_cannot_be_used_says_which_file_and_what_to_do(authority: Authority, tmp_path: Path) -> None:
+def test_an_unusable_file_is_named_with_the_remedy(authority: Authority, tmp_path: Path) -> None:
     own, other = authority.issue("own"), authority.issue("other")
     locked = authority.issue("locked", password="secret")
     missing, junk = tmp_path / "missing.pem", tmp_path / "junk.pem"
@@ -81,7 +83,7 @@ def test_what_cannot_be_used_says_which_file_and_what_to_do(authority: Authority
         assert "wrong" not in message
 
 
-def test_a_change_is_taken_up_when_it_is_whole(
+def test_changed_files_are_reloaded_once_complete(
     authority: Authority, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     first, second = authority.issue("first"), authority.issue("second")

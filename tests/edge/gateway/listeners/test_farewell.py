@@ -1,4 +1,4 @@
-"""The end of a connection, on real sockets: the client can read what was said last, whatever it still sends."""
+"""Closing on real sockets: the client can read the last packet even if it keeps sending."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ async def until_end(reader: asyncio.StreamReader) -> list[Any]:
 
 
 @pytest.mark.parametrize(("behind", "later"), [(0, 0), (1, 0), (1_000, 3_000_000)])
-async def test_a_disconnect_is_not_lost_by_what_is_not_read(behind: int, later: int) -> None:
-    """Closed with bytes unread, TCP would reset the connection, and with it what the client has not read yet."""
+async def test_unread_input_does_not_lose_the_disconnect(behind: int, later: int) -> None:
+    """Closing with unread input would reset the connection and discard what the client has not read."""
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port, limit=1 << 24)
         writer.write(CONNECT + BAD + bytes(behind))
         await within(doorman.ends.get())
-        writer.write(bytes(later))  # it has not heard of it yet
+        writer.write(bytes(later))  # the client has not seen the close yet
         await within(writer.drain())
         _, last = await until_end(reader)
         assert last == Disconnect(0x81, last.properties)
@@ -39,7 +39,7 @@ async def test_a_disconnect_is_not_lost_by_what_is_not_read(behind: int, later: 
         await within(doorman.closed.get())
 
 
-async def test_who_says_goodbye_is_not_waited_for() -> None:
+async def test_a_clients_disconnect_closes_without_lingering() -> None:
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
         writer.write(CONNECT + write_packet(Disconnect(), V5))
@@ -48,7 +48,7 @@ async def test_who_says_goodbye_is_not_waited_for() -> None:
         writer.close()
 
 
-async def test_who_never_closes_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_client_that_never_closes_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.01)
     async with open_door(ServerLimits(), websocket=False) as doorman:
         reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)

@@ -1,4 +1,4 @@
-"""Whatever bytes come over a WebSocket, nothing is raised, and what is not well formed ends the connection."""
+"""No WebSocket input raises an exception, and malformed input closes the connection."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ V5 = ProtocolVersion.V5
 
 
 class PlayedSocket(asyncio.Transport):
-    """A socket that takes everything, and closes when it is told to."""
+    """A fake transport that accepts all writes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -74,7 +74,9 @@ pieces = st.lists(frames | st.binary(max_size=60) | st.just(b"\x88\x80\0\0\0\0")
 
 @BOUNDED
 @given(st.booleans(), pieces, st.integers(1, 200), st.booleans())
-def test_any_bytes(is_upgraded: bool, junk: list[bytes], size: int, has_turns: bool) -> None:
+def test_arbitrary_frames_raise_nothing(
+    is_upgraded: bool, junk: list[bytes], size: int, has_turns: bool
+) -> None:
     async def run() -> None:
         doorman = Doorman(ServerLimits(maximum_packet_size=1_000))
         shell, socket = doorman.over_websocket(), PlayedSocket()
@@ -86,7 +88,7 @@ def test_any_bytes(is_upgraded: bool, junk: list[bytes], size: int, has_turns: b
         for at in range(0, len(data), size):
             shell.data_received(data[at : at + size])
             if has_turns:
-                await asyncio.sleep(0)  # what the connection has to say goes out at the end of a turn
+                await asyncio.sleep(0)  # output is flushed at the end of a loop iteration
         shell.connection_lost(None)
         await asyncio.sleep(0)
         assert all(connection.core.state is State.CLOSED for connection in doorman.inside)
@@ -97,7 +99,7 @@ def test_any_bytes(is_upgraded: bool, junk: list[bytes], size: int, has_turns: b
 
 @BOUNDED
 @given(st.binary(max_size=300), st.integers(1, 300))
-def test_any_request(data: bytes, size: int) -> None:
+def test_arbitrary_upgrade_requests_raise_nothing(data: bytes, size: int) -> None:
     """Bytes in place of a request, and within one."""
 
     async def run() -> None:

@@ -81,7 +81,7 @@ async def check_filters(address: MqttAddress) -> None:
 
 
 async def check_payloads(address: MqttAddress, expiry: int) -> None:
-    """Text that is none is refused at QoS 1 and 2, in a lasting session too; its packet id is free again."""
+    """Invalid UTF-8 is rejected at QoS 1 and 2, also in a persistent session, and frees its packet id."""
     properties = Properties(session_expiry_interval=expiry)
     async with raw_connection(address, 5, f"t{expiry}", properties=properties) as raw:
         for _ in range(2):
@@ -94,7 +94,7 @@ async def check_payloads(address: MqttAddress, expiry: int) -> None:
 
 
 async def check_response_information(address: MqttAddress) -> None:
-    """Told to who asks."""
+    """Sent only on request."""
     for asks, told in ((1, "answers/me/"), (0, None)):
         properties = Properties(request_response_information=asks)
         async with raw_connection(address, 5, "me", properties=properties) as raw:
@@ -104,7 +104,7 @@ async def check_response_information(address: MqttAddress) -> None:
 
 
 async def check_authentication_packets(address: MqttAddress) -> None:
-    """AUTH that nothing asked for is a protocol error; it is no packet of 3.1.1."""
+    """An unsolicited AUTH is a protocol error; MQTT 3.1.1 has no such packet."""
     async with raw_connection(address, 5) as raw:
         raw.send(Auth(0x19, Properties(authentication_method="X")))
         [disconnect] = read_all([await raw.until_end()], V5)

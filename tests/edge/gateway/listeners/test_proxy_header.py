@@ -1,4 +1,4 @@
-"""Headers of the PROXY protocol: what they tell, that none is read too far, and that what is malformed is refused."""
+"""PROXY protocol headers: parsing, no over-reading, and malformed input."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def binary(kind: int, rest: bytes, command: int = 0x21, length: int | None = Non
 
 
 def read(stream: bytes, size: int | None = None) -> tuple[ProxyHeader, bytes]:
-    """Read a header from a stream, in pieces of at most `size` bytes; returns what was left alone, too."""
+    """Read a header in chunks of at most `size` bytes; also returns the unread bytes."""
     header, at = ProxyHeader(), 0
     while not header.is_complete:
         assert at < len(stream), "it wants more than there is"
@@ -64,7 +64,7 @@ WELL_FORMED = [
 
 @pytest.mark.parametrize(("header", "origin"), WELL_FORMED)
 @pytest.mark.parametrize("size", [None, 1, 3])
-def test_what_it_tells_and_not_a_byte_more(
+def test_headers_are_parsed_without_reading_past_their_end(
     header: bytes, origin: tuple[str, int] | None, size: int | None
 ) -> None:
     for behind in (b"", b"\x10\x0d", b"\r\n", header):
@@ -131,14 +131,14 @@ MALFORMED = {
 
 @pytest.mark.parametrize("size", [None, 1])
 @pytest.mark.parametrize("junk", MALFORMED.values(), ids=MALFORMED)
-def test_what_is_malformed_is_refused(junk: bytes, size: int | None) -> None:
-    """As soon as it can be known: no more is waited for."""
+def test_malformed_headers_are_rejected(junk: bytes, size: int | None) -> None:
+    """As early as possible, without waiting for more bytes."""
     with pytest.raises(ProxyHeaderError):
         read(junk, size)
 
 
 @pytest.mark.parametrize("header", [header for header, _ in WELL_FORMED if len(header) < 1_000])
-def test_a_piece_of_it_is_not_all(header: bytes) -> None:
+def test_a_partial_header_is_incomplete(header: bytes) -> None:
     for length in range(1, len(header)):
         found = ProxyHeader()
         at = 0
@@ -153,7 +153,7 @@ def test_a_piece_of_it_is_not_all(header: bytes) -> None:
 @BOUNDED
 @given(st.sampled_from([header for header, _ in WELL_FORMED]), st.data())
 def test_any_bytes_are_a_header_or_refused(header: bytes, data: st.DataObject) -> None:
-    """One byte changed, or any bytes behind a beginning: it ends, and with nothing but its own error."""
+    """With a mutated byte or a random suffix, parsing terminates and raises only its own error."""
     at = data.draw(st.integers(0, min(len(header), 300) - 1))
     changed = header[:at] + data.draw(st.binary(min_size=1, max_size=30)) + header[at + 1 :]
     try:

@@ -1,4 +1,4 @@
-"""The listeners' settings: by their names in the environment, what stands for what, and what can't be."""
+"""Listener settings: environment names, fallbacks and validation."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def configured(monkeypatch: pytest.MonkeyPatch, **environment: str) -> GatewayCo
     return GatewayConfig(node="gw1", kafka="localhost:1")
 
 
-def test_only_tcp_by_default_and_nobody_is_believed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_default_is_tcp_only_without_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
     config = configured(monkeypatch)
     assert (config.tcp_enabled, config.tls_enabled, config.ws_enabled, config.wss_enabled) == (
         True,
@@ -32,7 +32,7 @@ def test_only_tcp_by_default_and_nobody_is_believed(monkeypatch: pytest.MonkeyPa
     assert (config.proxied, config.tls_files, config.wss_files) == (False, None, None)
 
 
-def test_the_names_in_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_listener_settings_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     config = configured(
         monkeypatch,
         LISTENER_TCP_ENABLED="false",
@@ -74,7 +74,7 @@ def test_the_names_in_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "secret" not in repr(config) + str(config)
 
 
-def test_websocket_has_the_certificate_of_tls_but_not_its_demand(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wss_inherits_the_tls_certificate_but_not_client_auth(monkeypatch: pytest.MonkeyPatch) -> None:
     common = {
         "LISTENER_SSL_PEM_CERT": "/s.pem",
         "LISTENER_SSL_PEM_KEY": "/s.key",
@@ -93,7 +93,7 @@ def test_websocket_has_the_certificate_of_tls_but_not_its_demand(monkeypatch: py
     assert config.wss_files.key is None, "the key of another certificate is of no use"
 
 
-def test_proxies_for_all_or_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_proxies_are_configured_globally_or_per_listener(monkeypatch: pytest.MonkeyPatch) -> None:
     config = configured(
         monkeypatch,
         MQTT_PROXY_PROTOCOL_ENABLED="true",
@@ -126,8 +126,8 @@ def test_proxies_for_all_or_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
         ("tcp_enabled", False),
     ],
 )
-def test_settings_that_cannot_be(setting: str, value: object) -> None:
-    """Also no listener at all."""
+def test_invalid_settings_are_rejected(setting: str, value: object) -> None:
+    """Including a configuration without listeners."""
     expected = "LISTENER_TCP_ENABLED" if setting == "tcp_enabled" else setting
     with pytest.raises(ValidationError, match=expected):
         GatewayConfig(node="gw1", kafka="localhost:1", **cast(dict[str, Any], {setting: value}))

@@ -1,4 +1,4 @@
-"""The WebSocket transport under real shells, over loopback sockets, against the library's client and bare bytes."""
+"""The WebSocket transport over loopback sockets, against the library's client and raw bytes."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ CONNECT = write_packet(Connect("c", V5, will=Will("w", b"bye")), V5)
 
 @pytest.fixture
 async def doorman() -> AsyncIterator[Doorman]:
-    """One with small limits."""
+    """A fake gateway with small limits."""
     async with open_door(ServerLimits(maximum_packet_size=2_048), websocket=True) as doorman:
         yield doorman
 
 
 @asynccontextmanager
 async def websocket(doorman: Doorman, *, is_in: bool = True) -> AsyncIterator[ClientConnection]:
-    """A WebSocket client; let in by MQTT or not."""
+    """A WebSocket client, optionally with an accepted MQTT connection."""
     url = f"ws://127.0.0.1:{doorman.port}/mqtt"
     async with connect(
         url, subprotocols=[Subprotocol("mqtt")], compression=None, ping_interval=None, max_size=None,
@@ -73,7 +73,7 @@ def request(
 
 
 async def answer(doorman: Doorman, sent: bytes) -> bytes:
-    """What is answered to bytes: the head of a 101, or all until the end."""
+    """The response to raw bytes: the head of a 101, or everything until the close."""
     reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
     try:
         writer.write(sent)
@@ -88,7 +88,7 @@ async def answer(doorman: Doorman, sent: bytes) -> bytes:
 
 
 def sub_protocol(response: bytes) -> str | None:
-    """The one that a response names."""
+    """The subprotocol in a response."""
     for line in response.decode().split("\r\n"):
         name, _, value = line.partition(": ")
         if name.lower() == "sec-websocket-protocol":
@@ -108,7 +108,9 @@ def sub_protocol(response: bytes) -> str | None:
         ("MQTT", 400, None),
     ],
 )
-async def test_negotiation(doorman: Doorman, offers: str | None, status: int, chosen: str | None) -> None:
+async def test_subprotocol_negotiation(
+    doorman: Doorman, offers: str | None, status: int, chosen: str | None
+) -> None:
     """M46: [MQTT-6.0.0-3], [MQTT-6.0.0-4]; nothing is answered that was not offered."""
     response = await answer(doorman, request(offers=offers))
     assert response.startswith(b"HTTP/1.1 %d " % status)
@@ -145,7 +147,7 @@ async def test_junk_requests_are_refused(doorman: Doorman, sent: bytes, status: 
     assert not doorman.inside
 
 
-async def test_a_query_behind_the_path_is_no_matter(doorman: Doorman) -> None:
+async def test_a_query_string_is_ignored(doorman: Doorman) -> None:
     assert (await answer(doorman, request("/mqtt?token=1"))).startswith(b"HTTP/1.1 101 ")
 
 
@@ -183,8 +185,8 @@ async def closed(client: ClientConnection) -> tuple[bytes, int]:
 
 
 @pytest.mark.mqtt(v3="6.0.0-1", v5="6.0.0-1")
-async def test_a_text_frame_ends_it(doorman: Doorman) -> None:
-    """[MQTT-6.0.0-1]: what came before it counts, the will goes out, and what stands behind it is nothing."""
+async def test_a_text_frame_closes_the_connection(doorman: Doorman) -> None:
+    """[MQTT-6.0.0-1]: earlier packets take effect, the will is published, and later data is ignored."""
     async with websocket(doorman) as client:
         await client.send(PINGREQ)
         await client.send("text")
@@ -199,7 +201,7 @@ async def test_a_close_frame_is_answered_and_the_will_goes_out(doorman: Doorman)
     assert (await within(doorman.ends.get())).will_wanted
 
 
-async def test_disconnect_closes_it_in_order(doorman: Doorman) -> None:
+async def test_disconnect_closes_the_websocket_cleanly(doorman: Doorman) -> None:
     async with websocket(doorman) as client:
         await client.send(write_packet(Disconnect(), V5))
         assert await closed(client) == (b"", 1000)
@@ -212,7 +214,7 @@ async def test_a_dropped_socket_sends_the_will(doorman: Doorman) -> None:
         assert (await within(doorman.ends.get())).will_wanted
 
 
-async def test_a_large_packet_is_told_in_mqtt_and_a_large_message_in_websocket(doorman: Doorman) -> None:
+async def test_oversize_packets_get_an_mqtt_error_and_messages_a_websocket_error(doorman: Doorman) -> None:
     async with websocket(doorman) as client:
         await client.send(b"\x30\xff\x7f" + bytes(3_000))
         came, code = await closed(client)
@@ -236,7 +238,7 @@ async def test_pings_are_answered_also_amid_a_message(doorman: Doorman) -> None:
         assert await within(client.recv()) == PINGRESP
 
 
-async def test_who_says_nothing_is_closed() -> None:
+async def test_an_idle_socket_hits_the_connect_timeout() -> None:
     """The connect timeout counts from the socket's opening: in silence, amid a request, and after the handshake."""
     async with open_door(ServerLimits(connect_timeout=0.3), websocket=True) as brief:
         silent, half = await within(
@@ -249,8 +251,8 @@ async def test_who_says_nothing_is_closed() -> None:
             await within(brief.ends.get())
 
 
-async def test_who_does_not_read_is_slow_until_it_reads(doorman: Doorman) -> None:
-    """Its connection knows; pings cost no memory meanwhile, but the last is answered; what was sent comes in order."""
+async def test_a_client_is_marked_slow_until_it_reads(doorman: Doorman) -> None:
+    """Meanwhile pings cost no memory and only the last is answered; messages arrive in order."""
     reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port, limit=1 << 16)
     writer.write(request())
     await within(reader.readuntil(b"\r\n\r\n"))
@@ -290,7 +292,7 @@ async def frames_until_pong(reader: asyncio.StreamReader) -> tuple[bytes, int, l
         longest = max(longest, length)
 
 
-async def test_reading_is_held_back(doorman: Doorman) -> None:
+async def test_paused_reading_leaves_data_in_the_socket(doorman: Doorman) -> None:
     """What the connection does not want yet stays in the socket."""
     async with websocket(doorman) as client:
         [connection] = doorman.inside
@@ -305,7 +307,7 @@ async def test_reading_is_held_back(doorman: Doorman) -> None:
         assert doorman.published.get_nowait().topic == "later"
 
 
-async def test_closing_while_reading_is_held_back_still_hears_the_answer(doorman: Doorman) -> None:
+async def test_closing_while_paused_still_reads_the_close_reply(doorman: Doorman) -> None:
     async with websocket(doorman) as client:
         [connection] = doorman.inside
         connection.pause_reading()

@@ -25,7 +25,7 @@ from telemetry.counters import Counters
 DETAILS = ClientDetails("c1", "ann", "10.0.0.7", 5, 30, True, 60, 1_000)
 
 
-def test_client_events() -> None:
+def test_event_topics_and_payloads() -> None:
     assert DETAILS.topic("gw1", "connected") == "$SYS/brokers/gw1/clients/c1/connected"
     assert json.loads(DETAILS.connected()) == {
         "clientid": "c1", "username": "ann", "ipaddress": "10.0.0.7", "proto_name": "MQTT", "proto_ver": 5,
@@ -39,7 +39,7 @@ def test_client_events() -> None:
     ("code", "word"),
     [(None, "tcp_closed"), (0, "normal"), (0x8D, "keep_alive_timeout"), (0x98, "kicked"), (0xFF, "0xff")],
 )
-def test_reasons(code: int | None, word: str) -> None:
+def test_reason_codes_map_to_disconnect_reasons(code: int | None, word: str) -> None:
     assert json.loads(DETAILS.disconnected(code, 0))["reason"] == word
 
 
@@ -53,7 +53,7 @@ def test_any_client_id_makes_one_level_of_a_topic(client_id: str) -> None:
 
 
 class Client:
-    """What is looked at of a connection, and of its core and its handle."""
+    """A fake connection that also serves as its core and its handle."""
 
     client_id, user_name, host, keep_alive = "c1", "ann", "10.0.0.7", 30
     clean_start, expiry = True, 60
@@ -114,7 +114,7 @@ async def test_simultaneous_events_are_batched_in_order() -> None:
     assert told == [(f"c{n}", event) for n in range(20) for event in ("connected", "disconnected")]
 
 
-async def test_what_is_switched_off_is_not_published() -> None:
+async def test_disabled_events_are_not_published() -> None:
     published = []
     events = client_events(published, is_enabled=False)
     client: Any = Client()
@@ -123,7 +123,7 @@ async def test_what_is_switched_off_is_not_published() -> None:
     assert published == []
 
 
-async def test_who_left_before_the_connack_was_never_here() -> None:
+async def test_a_client_that_leaves_before_connack_causes_no_events() -> None:
     published = []
     events = client_events(published)
     client: Any = Client()

@@ -9,7 +9,7 @@ from edge.gateway.monitoring import remote_status
 from tests.links import FakeLink
 
 
-async def test_it_follows_the_coordinator(monkeypatch, capsys):
+async def test_the_router_check_follows_the_coordinator(monkeypatch, capsys):
     monkeypatch.setattr(remote_status, "INTERVAL", 0.001)
     now, link, awaiting = 0.0, FakeLink(is_remote=True), []
     status = remote_status.RemoteStatus("edge1", link, lambda: now)

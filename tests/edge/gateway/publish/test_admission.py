@@ -1,4 +1,4 @@
-"""Rejected publishes go nowhere, and their acknowledgements keep their turn."""
+"""Rejected publishes are not written, and their acknowledgements stay in order."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def test_system_topics_are_not_for_clients(version: ProtocolVersion, reaso
     assert setting.ingress.held_bytes == 0
 
 
-async def test_nobody_publishes_to_what_is_only_held() -> None:
+async def test_publishing_to_an_exclusive_topic_is_rejected() -> None:
     setting = Setting()
     setting.publish(1, topic="$exclusive/a")
     assert setting.connection.confirmed == [(1, ReasonCode.TOPIC_NAME_INVALID)]
@@ -53,7 +53,7 @@ PERMISSIONS = Permissions(Rules(publish=("up/${clientid}/.*",)), "c", None)
 
 @pytest.mark.parametrize("qos", [1, 2])
 @pytest.mark.parametrize("topic", ["down", "up/other/x", "$delayed/5/down", "$SYS/up/c/x"])
-async def test_what_a_clients_rules_do_not_allow_is_refused(topic: str, qos: int) -> None:
+async def test_an_unauthorized_publish_is_rejected(topic: str, qos: int) -> None:
     setting = Setting()
     setting.connection.permissions = PERMISSIONS
     setting.connection.is_kept = True
@@ -68,14 +68,14 @@ async def test_what_a_clients_rules_do_not_allow_is_refused(topic: str, qos: int
 
 @pytest.mark.mqtt(v3="3.3.5-2")
 @pytest.mark.parametrize("qos", [0, 1, 2])
-async def test_and_ends_a_connection_that_has_no_word_for_it(qos: int) -> None:
+async def test_an_unauthorized_publish_disconnects_an_mqtt_3_client(qos: int) -> None:
     setting = Setting()
     setting.connection.version = ProtocolVersion.V3_1_1
     setting.connection.permissions = PERMISSIONS
     setting.publish(0, 0, topic="up/c/x")
     setting.publish(1 if qos else 0, qos, topic="down")
     assert setting.connection.ended_for == ReasonCode.NOT_AUTHORIZED
-    setting.publish(2, 1, topic="up/c/x")  # behind it, in the same bytes
+    setting.publish(2, 1, topic="up/c/x")  # pipelined in the same read
     assert (len(setting.waiting), setting.connection.confirmed) == (1, [])
     assert setting.counters.unauthorized_publishes == 1
 
@@ -89,11 +89,11 @@ async def test_and_ends_a_connection_that_has_no_word_for_it(qos: int) -> None:
         ("$delayed/5/a", ReasonCode.TOPIC_NAME_INVALID),
     ],
 )
-def test_nor_for_their_wills(topic: str, reason: ReasonCode | None) -> None:
+def test_wills_on_reserved_topics_are_rejected(topic: str, reason: ReasonCode | None) -> None:
     assert will_refusal(Publish(topic, b"gone", qos=1)) is reason
 
 
-async def test_qos_2_of_a_kept_session_is_written_in_a_transaction() -> None:
+async def test_qos_2_of_a_persistent_session_is_written_in_a_transaction() -> None:
     setting = Setting()
     setting.connection.is_kept = True
     setting.publish(1, 2, topic="$SYS/x")
@@ -103,7 +103,7 @@ async def test_qos_2_of_a_kept_session_is_written_in_a_transaction() -> None:
     assert not setting.kafka.appended
 
 
-async def test_a_delayed_publish_waits_elsewhere_under_its_topic() -> None:
+async def test_a_delayed_publish_goes_to_the_delayed_log_under_its_topic() -> None:
     setting = Setting()
     before = time.time_ns() // 1_000_000
     setting.routes.add(0, 7, "a/+", "gw2")
@@ -123,7 +123,7 @@ async def test_a_delayed_publish_waits_elsewhere_under_its_topic() -> None:
 
 
 @pytest.mark.parametrize("topic", ["$delayed/x/a", "$delayed/4294968/a", "$delayed/5/", "$delayed/5/$SYS/a"])
-async def test_what_can_not_be_delayed_is_refused(topic: str) -> None:
+async def test_invalid_delayed_publishes_are_rejected(topic: str) -> None:
     setting = Setting()
     setting.publish(1, topic=topic)
     setting.publish(0, 0, topic=topic)
@@ -132,7 +132,7 @@ async def test_what_can_not_be_delayed_is_refused(topic: str) -> None:
     assert not setting.waiting
 
 
-async def test_more_than_may_wait_are_refused() -> None:
+async def test_delayed_publishes_above_the_quota_are_rejected() -> None:
     setting = Setting()
     for packet_id in range(1, 4):
         setting.publish(packet_id, topic="$delayed/5/a")
@@ -146,10 +146,10 @@ async def test_more_than_may_wait_are_refused() -> None:
     setting.release()
     setting.kafka.acknowledge(2, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
     assert setting.connection.confirmed[3:] == [(4, ReasonCode.QUOTA_EXCEEDED)]
-    assert setting.quota.waiting == 1  # what Kafka can't take does not wait
+    assert setting.quota.waiting == 1  # a record that Kafka rejects uses no quota
 
 
-async def test_qos_2_of_a_kept_session_is_delayed_in_a_transaction() -> None:
+async def test_qos_2_of_a_persistent_session_is_delayed_in_a_transaction() -> None:
     setting = Setting()
     setting.connection.is_kept = True
     setting.publish(1, 2, topic="$delayed/5/a")
@@ -161,7 +161,7 @@ async def test_qos_2_of_a_kept_session_is_delayed_in_a_transaction() -> None:
 
 
 @pytest.mark.parametrize("qos", [1, 2])
-async def test_what_is_above_the_rate_is_refused_and_the_connection_stays(qos: int) -> None:
+async def test_a_publish_above_the_rate_is_rejected_without_disconnecting(qos: int) -> None:
     setting = Setting()
     setting.connection.incoming = (Rate([Window(2, 3_600)]),)
     setting.connection.is_kept = qos == 2
@@ -182,7 +182,7 @@ async def test_what_is_above_the_rate_is_refused_and_the_connection_stays(qos: i
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
-async def test_and_ends_the_connection_of_an_older_client(qos: int) -> None:
+async def test_a_publish_above_the_rate_disconnects_an_mqtt_3_client(qos: int) -> None:
     setting = Setting()
     setting.connection.version = ProtocolVersion.V3_1_1
     setting.connection.incoming = (Rate([Window(1, 3_600)]),)
@@ -190,11 +190,11 @@ async def test_and_ends_the_connection_of_an_older_client(qos: int) -> None:
     assert (setting.connection.ended_for, len(setting.waiting)) == (None, 1)
     setting.publish(2 if qos else 0, qos)
     assert setting.connection.ended_for == ReasonCode.QUOTA_EXCEEDED
-    setting.publish(3, 1)  # behind it, in the same bytes
+    setting.publish(3, 1)  # pipelined in the same read
     assert (len(setting.waiting), setting.counters.publishes_over_rate) == (1, 1)
 
 
-async def test_what_rules_deny_counts_as_well() -> None:
+async def test_unauthorized_publishes_count_towards_the_rate() -> None:
     setting = Setting()
     setting.connection.incoming = (Rate([Window(1, 3_600)]),)
     setting.connection.permissions = PERMISSIONS

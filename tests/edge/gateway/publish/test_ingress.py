@@ -47,7 +47,7 @@ async def test_acknowledgements_go_out_in_the_order_of_the_publishes(setting: Se
     assert setting.connection.confirmed == [(1, 0), (2, 0), (3, 0)]
 
 
-async def test_of_a_client_that_was_given_up_only_what_it_does_not_send_again_goes_on(
+async def test_only_qos_0_of_an_abandoned_connection_is_appended(
     setting: Setting,
 ) -> None:
     setting.publish(1, payload=b"1")
@@ -75,7 +75,7 @@ async def test_a_will_names_its_connection(setting: Setting, qos: int) -> None:
 
 
 @pytest.mark.parametrize("qos", [0, 1])
-async def test_the_will_of_a_client_that_was_given_up_is_left(setting: Setting, qos: int) -> None:
+async def test_the_will_of_an_abandoned_connection_is_left_to_the_owner(setting: Setting, qos: int) -> None:
     setting.connection.will = Publish("t", b"gone", qos=qos)
     setting.ingress.submit(cast(Connection, setting.connection), setting.connection.will)
     setting.connection.is_given_up = True
@@ -88,7 +88,7 @@ async def test_the_will_of_a_client_that_was_given_up_is_left(setting: Setting, 
 TEXT = Properties(payload_format_indicator=1)
 
 
-async def test_text_that_is_none_is_refused_in_its_turn() -> None:
+async def test_an_invalid_utf_8_payload_is_rejected_in_order() -> None:
     """Section 3.3.2.3.2: 0x99, behind the acknowledgements of what came before; at QoS 0 it is dropped."""
     setting = Setting(check_payload_format=True)
     setting.publish(1)
@@ -108,7 +108,7 @@ async def test_text_that_is_none_is_refused_in_its_turn() -> None:
     assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
 
 
-async def test_whether_text_is_text_is_the_receivers_to_judge_unless_told_otherwise(setting: Setting) -> None:
+async def test_the_payload_format_is_not_checked_by_default(setting: Setting) -> None:
     setting.publish(1, payload=b"\xff", properties=TEXT)
     setting.release()
     setting.kafka.acknowledge(0)
@@ -129,7 +129,7 @@ async def test_a_full_queue_delays_and_keeps_order(setting: Setting) -> None:
     assert [value for value, _, _ in setting.kafka.appended] == [b"1", b"2", b"3"]
 
 
-async def test_what_kafka_can_never_take_is_refused_and_what_follows_flows(setting: Setting) -> None:
+async def test_a_record_that_kafka_rejects_does_not_block_later_ones(setting: Setting) -> None:
     setting.publish(1)
     setting.publish(2)
     setting.release()
@@ -139,7 +139,7 @@ async def test_what_kafka_can_never_take_is_refused_and_what_follows_flows(setti
     assert setting.counters.refused_publishes == 1
 
 
-async def test_fresh_routes_are_matched_at_the_barrier_and_stand_last(setting: Setting) -> None:
+async def test_pending_routes_are_matched_at_the_barrier_and_come_last(setting: Setting) -> None:
     setting.publish(1, topic="a/b")
     setting.routes.add(0, 7, "a/+", "gw2")  # arrives while the publish waits: the barrier's very purpose
     setting.release()
@@ -151,7 +151,7 @@ async def test_fresh_routes_are_matched_at_the_barrier_and_stand_last(setting: S
     ]
 
 
-async def test_reading_pauses_over_a_clients_share_and_goes_on_when_it_is_settled() -> None:
+async def test_reading_pauses_while_a_client_exceeds_its_budget() -> None:
     setting = Setting(max_held=16 * 4200)  # a client's share is eight publishes
     for packet_id in range(1, 9):
         setting.publish(packet_id)
@@ -166,7 +166,7 @@ async def test_reading_pauses_over_a_clients_share_and_goes_on_when_it_is_settle
     assert [packet_id for packet_id, _ in setting.connection.confirmed] == list(range(1, 10))
 
 
-async def test_while_kafka_stalls_qos_0_gives_way(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_qos_0_is_dropped_while_kafka_stalls(monkeypatch: pytest.MonkeyPatch) -> None:
     setting = Setting(max_held=16 * 4096)
     for _ in range(9):
         setting.publish(0, qos=0)
@@ -178,7 +178,7 @@ async def test_while_kafka_stalls_qos_0_gives_way(monkeypatch: pytest.MonkeyPatc
     assert len(setting.waiting) == 10
 
 
-async def test_what_is_to_be_retained_is_confirmed_when_both_logs_have_it(setting: Setting) -> None:  # I9
+async def test_a_retained_publish_is_confirmed_when_both_logs_have_it(setting: Setting) -> None:  # I9
     setting.routes.add(0, 7, "t", "gw2")
     setting.publish(1, qos=2, payload=b"x", retain=True)
     setting.publish(2)
@@ -204,20 +204,20 @@ async def test_an_empty_payload_is_a_tombstone_and_a_will_is_retained_as_well(se
     setting.publish(0, qos=0, retain=True)
     setting.release()
     setting.kafka.acknowledge(0)
-    assert setting.connection.held_bytes  # whoever waits for the end of all that it wrote, waits for this too
+    assert setting.connection.held_bytes  # counts among the connection's pending writes
     assert setting.kafka.appended[0][0] == b""
     assert setting.kafka.appended[1][0] is None
     setting.kafka.acknowledge(1)
     assert not setting.connection.held_bytes
 
 
-async def test_what_was_not_published_is_not_retained(setting: Setting) -> None:
+async def test_a_failed_publish_is_not_retained(setting: Setting) -> None:
     setting.publish(1, retain=True)
     setting.publish(2, retain=True)
     setting.publish(3, retain=True)
     setting.release()
     setting.kafka.acknowledge(0, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
-    setting.kafka.acknowledge(1, place=(0, -1))  # which of two appends stands, is not told
+    setting.kafka.acknowledge(1, place=(0, -1))  # Kafka reports no offset for some retries
     setting.kafka.acknowledge(2, place=(0, 2))
     setting.kafka.acknowledge(3, KafkaError(KafkaError.MSG_SIZE_TOO_LARGE))
     assert len(setting.kafka.appended) == 4

@@ -1,4 +1,4 @@
-"""A gateway's part in an administrator's commands: what is done, and what is answered."""
+"""How a gateway applies and answers administrative commands."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Answer = Callable[[list[int]], None]
 
 
 class House:
-    """Changes, with the subscribing and Kafka played."""
+    """Changes, with fakes for subscribing and Kafka."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[Any, Answer]] = []
@@ -47,7 +47,7 @@ def connection(state: State = State.CONNECTED) -> Connection:
 TWO = (Subscription("a", 1, True, True, 2, 7), Subscription("b", 2))
 
 
-def test_it_is_answered_in_order_when_all_is_durable() -> None:
+def test_changes_are_answered_in_order_once_durable() -> None:
     house = House()
     house.changes.apply(ChangeWanted("id", "c", "k", TWO, ("x", "y")))
     (first, tell_first), (second, tell_second), (gone, tell_gone) = house.asked
@@ -66,7 +66,7 @@ def test_it_is_answered_in_order_when_all_is_durable() -> None:
     assert house.answers == [CommandAnswer("k", DONE, (1, 0x97, 0x00, 0x11))]
 
 
-def test_who_is_not_here_is_to_be_looked_for_again() -> None:
+def test_a_change_for_an_absent_client_is_to_be_retried() -> None:
     house = House()
     for absent in ("unknown", "closed"):
         house.changes.apply(ChangeWanted("id", absent, "k", TWO))

@@ -1,4 +1,4 @@
-"""The gateway's side alone, with an owner that the test plays: what is asked and told, and in which order."""
+"""The gateway's session events and their order, with a fake session owner."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ V5 = ProtocolVersion.V5
 
 
 class House:
-    """A gateway's clients, and all that they had to say."""
+    """A gateway's clients, and the events that they emit."""
 
     def __init__(self, persistence=True, longest=None, *, is_remote=False):
         self.said: list[SessionEvent] = []
@@ -114,13 +114,13 @@ class House:
         return connection
 
     def grant(self, **fields: Any) -> None:
-        """The owner lets in who asked last."""
+        """The owner grants the latest request."""
         asked = [event for event in self.said if isinstance(event, ConnectRequested)][-1]
         answer: dict[str, Any] = {"session_present": False, "expiry": asked.expiry} | fields
         self.clients.granted(Granted("id", asked.connection, **answer))
 
     def connected(self, **fields: Any) -> Connection:
-        """A client that is let in."""
+        """An accepted client."""
         connection = self.connect(**fields)
         self.grant()
         assert self.state(connection) is State.CONNECTED
@@ -129,11 +129,11 @@ class House:
 
     @staticmethod
     def state(connection: Connection) -> State:
-        """Where a connection stands."""
+        """A connection's state."""
         return connection.core.state
 
     def words(self) -> list[str]:
-        """What was told, in short."""
+        """A summary of the emitted events."""
         return [type(event).__name__ for event in self.said]
 
     # the handler of its connections
@@ -149,11 +149,11 @@ class House:
 
 
 def lasting(seconds: int) -> Properties:
-    """The properties of a CONNECT whose session lasts."""
+    """The CONNECT properties of a persistent session."""
     return Properties(session_expiry_interval=seconds)
 
 
-async def test_nobody_is_in_before_the_grant() -> None:
+async def test_no_client_is_accepted_before_the_grant() -> None:
     house = House()
     connection = house.connect()
     assert house.state(connection) is State.AWAITING_ACCEPT
@@ -173,7 +173,7 @@ async def test_nobody_is_in_before_the_grant() -> None:
         (ProtocolVersion.V3_1, {"clean_start": False}, False, 0),
     ],
 )
-async def test_how_long_a_session_is_asked_for(
+async def test_the_connect_request_carries_expiry_and_clean_start(
     version: ProtocolVersion, fields: dict[str, Any], persistence: bool, expiry: int
 ) -> None:
     house = House(persistence)
@@ -184,7 +184,7 @@ async def test_how_long_a_session_is_asked_for(
 
 
 @pytest.mark.parametrize("is_there", [True, False])
-async def test_what_is_kept_is_served_to_who_lets_the_session_end(is_there: bool) -> None:
+async def test_an_existing_session_is_resumed_with_expiry_0(is_there: bool) -> None:
     house = House()
     connection = house.connect(clean_start=False)
     house.grant(session_present=is_there)
@@ -192,7 +192,7 @@ async def test_what_is_kept_is_served_to_who_lets_the_session_end(is_there: bool
     assert (connection.handle.is_persistent, connection.handle.expiry) == (is_there, 0)
 
 
-async def test_a_disconnect_says_how_long_the_session_lasts() -> None:
+async def test_a_disconnect_sets_the_session_expiry() -> None:
     house = House()
     connection = house.connected(properties=lasting(60))
     connection.data_received(write_packet(Disconnect(0, lasting(5)), V5))
@@ -203,8 +203,8 @@ async def test_a_disconnect_says_how_long_the_session_lasts() -> None:
 
 @pytest.mark.mqtt(v3="3.1.3-6", v5="3.1.3-6 3.1.3-7 3.2.2-16")
 @pytest.mark.parametrize("version", [ProtocolVersion.V3_1_1, V5])
-async def test_who_comes_without_an_id_gets_one_of_its_own(version: ProtocolVersion) -> None:
-    """As if it had come with it; MQTT 5 is told which."""
+async def test_a_client_without_an_id_is_assigned_a_unique_one(version: ProtocolVersion) -> None:
+    """It is treated as the client's own id, and returned to MQTT 5 clients."""
     house = House()
     clients = [house.connect("", version) for _ in range(50)]
     ids = {connection.client_id for connection in clients}
@@ -223,7 +223,7 @@ async def test_who_comes_without_an_id_gets_one_of_its_own(version: ProtocolVers
 
 
 @pytest.mark.mqtt(v5="4.12.0-1")
-async def test_a_method_of_authentication_that_is_not_there() -> None:
+async def test_an_unsupported_authentication_method_is_rejected() -> None:
     house = House()
     connection = house.connect(properties=Properties(authentication_method="nobody knows it"))
     [connack] = read_all(connection.core.data_to_send(), V5)
@@ -235,7 +235,7 @@ async def test_a_method_of_authentication_that_is_not_there() -> None:
 
 @pytest.mark.mqtt(v3="3.1.2-8 3.1.2-12", v5="3.1.2-8")
 @pytest.mark.parametrize("will", [None, Will("t", b"gone")])
-async def test_only_who_left_a_will_has_one_published(will: Will | None) -> None:
+async def test_a_will_is_published_only_if_the_client_set_one(will: Will | None) -> None:
     house = House()
     house.connected(will=will).eof_received()
     assert house.wills == ([b"gone"] if will else [])
@@ -243,7 +243,7 @@ async def test_only_who_left_a_will_has_one_published(will: Will | None) -> None
 
 @pytest.mark.mqtt(v3="3.1.2-9 3.1.2-16 3.1.2-17", v5="3.1.2-14 3.1.2-15")
 @pytest.mark.parametrize("retain", [False, True])
-async def test_a_will_is_published_as_its_client_said(retain: bool) -> None:
+async def test_a_will_keeps_its_topic_payload_qos_and_retain(retain: bool) -> None:
     house = House()
     house.connected(will=Will("t", b"gone", 2, retain)).eof_received()
     [packet] = house.published_wills
@@ -259,13 +259,13 @@ async def test_an_older_connection_here_ends_first() -> None:
     assert house.words() == ["ConnectionEnded", "ConnectRequested"]
 
 
-async def test_what_is_under_way_of_the_older_one_is_waited_for() -> None:
+async def test_a_takeover_waits_for_the_older_connections_pending_writes() -> None:
     house = House()
     older = house.connected(will=Will("t", b"gone"))
     house.is_slow = True
     older.held_bytes = 100
     newer, newest = house.connect(), house.connect()
-    assert house.state(newer) is State.CLOSED  # it never asked
+    assert house.state(newer) is State.CLOSED  # it never requested a session
     assert house.words() == []
     assert house.wills == [b"gone"]
     house.unfinished.pop()()
@@ -278,7 +278,7 @@ async def test_what_is_under_way_of_the_older_one_is_waited_for() -> None:
     assert house.state(newest) is State.CONNECTED
 
 
-async def test_who_leaves_while_waiting_is_reported() -> None:
+async def test_a_client_that_leaves_before_the_grant_is_reported() -> None:
     house = House()
     connection = house.connect(clean_start=False)
     connection.eof_received()
@@ -298,10 +298,10 @@ async def test_who_leaves_while_waiting_is_reported() -> None:
         (None, False, ((), True)),
     ],
 )
-async def test_an_end_tells_what_was_sent_if_the_client_was_given_anything(
+async def test_an_end_reports_sent_offsets_only_after_deliveries(
     granted: dict[str, Any] | None, was_fed: bool, told: tuple[tuple[int, ...], bool]
 ) -> None:
-    """If not, what was sent before stands; so it does where the grant, which tells of it, has not come."""
+    """Otherwise the earlier offsets remain, as they do if the grant that carries them has not arrived."""
     house = House()
     house.has_fed = was_fed
     connection = house.connect(clean_start=False, properties=lasting(60))
@@ -313,7 +313,7 @@ async def test_an_end_tells_what_was_sent_if_the_client_was_given_anything(
     assert (ended.sent, ended.is_unfed) == told
 
 
-async def test_who_is_refused_is_not_reported() -> None:
+async def test_a_rejected_client_is_not_reported() -> None:
     house = House()
     connection = house.connect()
     [asked] = house.said
@@ -323,7 +323,7 @@ async def test_who_is_refused_is_not_reported() -> None:
     assert house.words() == ["ConnectRequested"]
 
 
-async def test_an_answer_in_parts() -> None:
+async def test_a_multipart_answer_is_reassembled() -> None:
     house = House()
     connection = house.connect()
     house.grant(subscriptions=(Subscription("a"),), is_partial=True)
@@ -334,7 +334,7 @@ async def test_an_answer_in_parts() -> None:
     assert [subscription.filter for subscription in granted.subscriptions] == ["a", "b"]
 
 
-async def test_a_disconnect_for_nobody_is_answered() -> None:
+async def test_a_disconnect_for_an_unknown_connection_is_answered() -> None:
     house = House()
     house.clients.disconnect_wanted(DisconnectWanted("id", "unknown"))
     [ended] = house.said
@@ -350,7 +350,7 @@ def delayed(seconds: int) -> Will:
 
 
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.3-9")
-async def test_a_will_that_waits_is_left_to_the_owner_when_the_client_comes_back() -> None:
+async def test_a_delayed_will_is_left_to_the_owner_on_reconnect() -> None:
     house = House()
     connection = house.connected(properties=lasting(60), will=delayed(5))
     connection.eof_received()
@@ -365,7 +365,7 @@ async def test_a_will_that_waits_is_left_to_the_owner_when_the_client_comes_back
 
 
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8")
-async def test_a_will_that_nobody_stops_goes_out() -> None:
+async def test_an_uncancelled_delayed_will_is_published() -> None:
     house = House()
     house.connected(properties=lasting(1), will=delayed(60)).eof_received()
     assert house.wills == []
@@ -374,8 +374,8 @@ async def test_a_will_that_nobody_stops_goes_out() -> None:
 
 
 @pytest.mark.parametrize(("expiry", "wills"), [(60, []), (0, [b"gone"])])
-async def test_a_delayed_will_of_who_is_taken_over(expiry: int, wills: list[bytes]) -> None:
-    """Whether a session that lasts goes on, its owner knows."""
+async def test_a_delayed_will_on_takeover(expiry: int, wills: list[bytes]) -> None:
+    """Only the owner knows whether a persistent session is resumed."""
     house = House()
     connection = house.connected(properties=lasting(expiry), will=delayed(5))
     assert connection.handle is not None
@@ -386,14 +386,14 @@ async def test_a_delayed_will_of_who_is_taken_over(expiry: int, wills: list[byte
 
 
 def left(house: House) -> list[bool]:
-    """Of the connections whose end was told at last, whether their will is left to the owner."""
+    """For each finally reported end, whether the will is left to the owner."""
     ends = {
         event.connection: event.is_will_left for event in house.said if isinstance(event, ConnectionEnded)
     }
     return list(ends.values())
 
 
-async def test_closing_sends_everybody_away_and_leaves_the_wills_that_wait() -> None:
+async def test_shutdown_disconnects_clients_and_leaves_delayed_wills_to_the_owner() -> None:
     house = House()
     house.connected(client_id="one", properties=lasting(60), will=delayed(5))
     house.connected(client_id="two", properties=lasting(60), will=delayed(50)).eof_received()
@@ -407,7 +407,7 @@ async def test_closing_sends_everybody_away_and_leaves_the_wills_that_wait() -> 
     assert len(house.registry) == 0
 
 
-async def test_what_is_under_way_when_it_closes_is_left_as_well() -> None:
+async def test_shutdown_leaves_the_will_of_a_closing_connection_to_the_owner() -> None:
     house = House()
     house.is_slow = True
     house.connected(properties=lasting(60), will=delayed(5)).eof_received()
@@ -452,7 +452,7 @@ async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None
     assert left(house) == [True, True, True, False]
 
 
-async def test_the_will_of_a_connection_that_was_lost_is_its_owners() -> None:
+async def test_a_lost_connection_publishes_no_will_locally() -> None:
     house = House()
     connection = house.connected(properties=lasting(60), will=delayed(0))
     assert connection.handle is not None
@@ -473,7 +473,7 @@ async def test_the_will_of_a_connection_that_was_lost_is_its_owners() -> None:
         (ProtocolVersion.V3_1_1, {"clean_start": True}, 0, None),
     ],
 )
-async def test_a_session_lasts_no_longer_than_allowed_and_its_client_is_told(
+async def test_session_expiry_is_capped_and_reported_to_the_client(
     version: ProtocolVersion, fields: dict[str, Any], expiry: int, told: int | None
 ) -> None:
     house = House(longest=Longest(100, 200))
@@ -487,7 +487,7 @@ async def test_a_session_lasts_no_longer_than_allowed_and_its_client_is_told(
     assert connack.properties.session_expiry_interval == told
 
 
-async def test_nor_does_a_disconnect_prolong_it() -> None:
+async def test_a_disconnect_cannot_exceed_the_session_expiry_cap() -> None:
     house = House(longest=Longest(100, 200))
     connection = house.connected(properties=lasting(60))
     connection.data_received(write_packet(Disconnect(0, lasting(NEVER)), V5))
@@ -499,7 +499,7 @@ async def test_nor_does_a_disconnect_prolong_it() -> None:
 @pytest.mark.parametrize(
     ("version", "said"), [(ProtocolVersion.V3_1_1, ReasonCode.SERVER_UNAVAILABLE), (V5, 0x97)]
 )
-async def test_who_would_have_one_session_too_many_is_told(version: ProtocolVersion, said: int) -> None:
+async def test_a_client_above_the_session_quota_is_rejected(version: ProtocolVersion, said: int) -> None:
     house = House()
     connection = house.connect(version=version)
     [asked] = house.said
@@ -511,7 +511,7 @@ async def test_who_would_have_one_session_too_many_is_told(version: ProtocolVers
     assert house.state(connection) is State.CLOSED
 
 
-async def test_an_administrators_word_ends_a_connection_and_says_so() -> None:
+async def test_an_administrative_disconnect_carries_its_reason() -> None:
     house = House()
     connection = house.connected()
     assert connection.handle is not None

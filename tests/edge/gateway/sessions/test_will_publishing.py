@@ -1,4 +1,4 @@
-"""A gateway's publishes of wills, with an owner and a pulse that the test plays."""
+"""Will publishing, with a fake session owner and stall watchdog."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WILL = Publish("t", b"gone", 1)
 
 
 class Stage:
-    """What surrounds it."""
+    """The fakes around the will publisher."""
 
     def __init__(self) -> None:
         self.happened: list[str] = []
@@ -41,7 +41,7 @@ class Stage:
         self.client.is_given_up |= self.has_stood_still
 
     def publish(self) -> None:
-        """A will's time has come."""
+        """A will becomes due."""
         client = cast(Connection, self.client)
         self.wills.publish(client, WILL, lambda: self.happened.append("called back"))
 
@@ -51,7 +51,7 @@ def stage() -> Stage:
     return Stage()
 
 
-def test_the_owner_knows_before_the_will_is_on_its_way(stage: Stage) -> None:
+def test_the_owner_is_notified_before_the_will_is_published(stage: Stage) -> None:
     stage.publish()
     assert stage.happened == ["told"]
     stage.durable[0](Result())
@@ -59,14 +59,14 @@ def test_the_owner_knows_before_the_will_is_on_its_way(stage: Stage) -> None:
     assert not stage.client.is_will_left
 
 
-def test_who_has_stood_still_leaves_the_will(stage: Stage) -> None:
+def test_a_stalled_gateway_leaves_the_will_to_the_owner(stage: Stage) -> None:
     stage.has_stood_still = True
     stage.publish()
     assert stage.happened == ["called back"]
     assert stage.client.is_will_left
 
 
-def test_who_has_stood_still_meanwhile_leaves_the_will(stage: Stage) -> None:
+def test_a_stall_during_the_announcement_leaves_the_will_to_the_owner(stage: Stage) -> None:
     stage.publish()
     stage.has_stood_still = True
     stage.durable[0](Result())

@@ -1,4 +1,4 @@
-"""Who is an APPLICATION, and what its session says of how it is served."""
+"""Which clients are APPLICATIONs, and how their sessions record it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_the_whole_id_must_match(client_id: str, type: str) -> None:
         ("device/1", False, True, True, ""),
     ],
 )
-def test_ids_that_are_no_topic(
+def test_client_ids_that_are_invalid_in_topic_names(
     client_id: str, hashes_ids: bool, is_persistent: bool, can_keep: bool, warning: str
 ) -> None:
     types = ClientTypes(re.compile("app.*"), hashes_ids)
@@ -48,12 +48,12 @@ def test_ids_that_are_no_topic(
         ("application_replay_rate", -1, "greater than or equal to 0"),
     ],
 )
-def test_settings_that_are_refused(setting: str, value: object, said: str) -> None:
+def test_invalid_settings_are_rejected(setting: str, value: object, said: str) -> None:
     with pytest.raises(ValidationError, match=said):
         GatewayConfig(node="gw1", kafka="localhost:1", **{setting: value})  # type: ignore[arg-type]
 
 
-def test_settings_by_their_names_in_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_settings_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SLUICEMQ_APPLICATION_CLIENTS", "app-.*")
     monkeypatch.setenv("TB_APP_PERSISTED_MSG_CLIENT_ID_VALIDATION", "false")
     monkeypatch.setenv(

@@ -65,7 +65,7 @@ async def test_a_replaced_folder_neither_repeats_nor_hides_messages(site, tmp_pa
     assert await site.drain() == ["a", "b", "c"]
 
 
-async def test_what_the_uplink_has_lost_goes_to_the_next_coordinator(site):
+async def test_records_lost_from_the_uplink_go_to_the_next_coordinator(site):
     site.join()
     for topic in "abc":
         await site.publish(topic)

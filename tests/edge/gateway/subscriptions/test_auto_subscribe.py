@@ -1,4 +1,4 @@
-"""Auto-subscribe rules: what they may say, whom they are for, and that no client id widens a filter."""
+"""Auto-subscribe rules: validation, client selection, and that no client id widens a filter."""
 
 from __future__ import annotations
 
@@ -66,7 +66,9 @@ def test_without_rules_nobody_is_subscribed(monkeypatch: pytest.MonkeyPatch) -> 
         ([{"filter": "$share/g/a", "no_local": True}], "leave no_local out"),
     ],
 )
-def test_what_is_wrong_is_said(monkeypatch: pytest.MonkeyPatch, rules: Any, said: str) -> None:
+def test_invalid_rules_are_rejected_with_the_cause(
+    monkeypatch: pytest.MonkeyPatch, rules: Any, said: str
+) -> None:
     with pytest.raises(ValidationError, match=said):
         configured(monkeypatch, rules)
 
@@ -94,7 +96,7 @@ def test_names_that_would_widen_a_filter_are_skipped(name: str, placeholder: str
 
 
 @given(NAMES)
-def test_a_value_is_not_read_again(name: str) -> None:
+def test_placeholders_are_not_expanded_recursively(name: str) -> None:
     assume(name and not name.startswith("$") and not set(name) & set("/+#"))
     rule = AutoSubscription(filter="${username}/${clientid}")
     wanted = rule.subscription(name, "n${clientid}")

@@ -1,4 +1,4 @@
-"""Auto-subscribe rules on a real Kafka: the record is there without a SUBSCRIBE, and again when the session goes on."""
+"""Auto-subscribe on a real Kafka: the record is written without a SUBSCRIBE, and again on resume."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class SubscriptionLog:
         self._consumer.close()
 
 
-async def test_clients_are_subscribed_without_asking(cluster: Cluster, start: Starting) -> None:
+async def test_clients_are_subscribed_automatically(cluster: Cluster, start: Starting) -> None:
     _, gw1 = await start("gw1", auto_subscribe=RULES)
     log = SubscriptionLog(cluster)
     lasting = Properties(session_expiry_interval=600)
@@ -60,7 +60,7 @@ async def test_clients_are_subscribed_without_asking(cluster: Cluster, start: St
     await asyncio.wait([peer.client.ended])
     back = await Peer.connect(gw1, V5, "c1", clean_start=False, user_name="ann", properties=lasting)
     await eventually(lambda: record("to/c1") is not None, "the rule is applied again")
-    await back.subscribe("to/c1", qos=2)  # its own word is the last
+    await back.subscribe("to/c1", qos=2)  # the client's own subscription wins
     await eventually(lambda: (r := record("to/c1")) is not None and r.qos == 2, "it subscribes itself")
     for each in (back, other):
         each.client.drop()

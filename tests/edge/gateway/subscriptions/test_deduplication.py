@@ -1,4 +1,4 @@
-"""Repeats are dropped, per source partition and filter; a new subscription gets nothing older."""
+"""Duplicates are dropped per source partition and filter; a new subscription gets nothing older."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def test_takes_each_offset_once_and_in_order(marks: DeduplicationOffsets) -> Non
     ]
 
 
-def test_partitions_and_filters_are_apart(marks: DeduplicationOffsets) -> None:
+def test_partitions_and_filters_are_independent(marks: DeduplicationOffsets) -> None:
     assert marks.take(0, 5, "a")
     assert marks.take(1, 5, "a")
     assert marks.take(0, 5, "b")
@@ -41,7 +41,7 @@ def test_a_new_subscription_gets_nothing_older_than_what_was_seen(marks: Dedupli
     assert marks.take(0, 6, "a"), "who held its filter before gets what it missed"
 
 
-def test_a_filter_given_up_and_taken_up_again_gets_no_repeats(marks: DeduplicationOffsets) -> None:
+def test_a_resubscribed_filter_gets_no_duplicates(marks: DeduplicationOffsets) -> None:
     marks.see(0, 5)
     marks.take(0, 5, "a")
     marks.forget("a")
@@ -55,11 +55,11 @@ def test_a_filter_that_nobody_holds_costs_nothing(marks: DeduplicationOffsets) -
     assert len(marks) == 0
 
 
-def test_what_a_rule_made_is_no_repeat_of_its_message() -> None:
+def test_a_rules_output_is_not_a_duplicate_of_its_input() -> None:
     marks, made = DeduplicationOffsets(), RULES + RULE_STRIDE + 2
     marks.see(2, 9)
     marks.hold("#")
-    assert not marks.take(made, 8, "#")  # made of what came before the subscription
+    assert not marks.take(made, 8, "#")  # its input predates the subscription
     assert marks.take(2, 10, "#")
     assert marks.take(made, 10, "#")
     assert not marks.take(made, 10, "#")

@@ -25,7 +25,7 @@ from edge.gateway.settings.denied_filters import DeniedFilters
         ("$share/g/b", False),
     ],
 )
-def test_they_are_compared_character_by_character(filter: str, is_denied: bool) -> None:
+def test_denied_filters_are_compared_literally(filter: str, is_denied: bool) -> None:
     denied = DeniedFilters(" test/nosubscribe, a/#,")
     assert denied.among([filter, "other"]) == ({filter: 0x87} if is_denied else {})
 
@@ -38,7 +38,7 @@ def test_the_reason_is_configured(monkeypatch: pytest.MonkeyPatch, written: str)
     assert DeniedFilters("a", config.denied_reason).among(["a"]) == {"a": 0x80}
 
 
-def test_none_by_default() -> None:
+def test_no_filter_is_denied_by_default() -> None:
     assert DeniedFilters("").among(["", "a"]) == {}
 
 
@@ -53,7 +53,7 @@ def test_none_by_default() -> None:
         ("ws_port", -1),
     ],
 )
-def test_settings_that_cannot_be(setting: str, value: object) -> None:
+def test_invalid_settings_are_rejected(setting: str, value: object) -> None:
     with pytest.raises(ValidationError, match=setting):
         GatewayConfig(node="gw1", kafka="localhost:1", **{setting: value})  # type: ignore[arg-type]
 

@@ -106,7 +106,7 @@ def test_messages_come_by_the_plain_filter():
     assert unwrapped(Wanted(FILTER, 2)) == unwrapped(Wanted("a", 2)) == Wanted("a", 2)
 
 
-def test_the_two_end_together():
+def test_exclusive_and_plain_filters_are_unsubscribed_together():
     for filter in ("a", FILTER):
         assert ended_together(filter, ["a", FILTER]) == ("a", FILTER)
     assert ended_together("a", ["a"]) == ("a",)

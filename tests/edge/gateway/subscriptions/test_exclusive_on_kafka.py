@@ -1,4 +1,4 @@
-"""Exclusive subscriptions between two gateways on a real Kafka: who gets them, who does not, and when they are free."""
+"""Claiming and releasing exclusive subscriptions across two gateways on a real Kafka."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def end(peer: Peer) -> None:
     await within(peer.client.disconnect())
 
 
-async def test_one_client_in_the_cluster_holds_it(start: Starting) -> None:
+async def test_one_client_in_the_cluster_holds_an_exclusive_filter(start: Starting) -> None:
     starting = (start(node, exclusive_subscriptions=True) for node in ("gw1", "gw2"))
     (_, gw1), (_, gw2) = await asyncio.gather(*starting)
     _, edge = await start("edge1", exclusive_subscriptions=True, role="edge")
@@ -40,7 +40,7 @@ async def test_one_client_in_the_cluster_holds_it(start: Starting) -> None:
 
 
 async def check_races(gw1: MqttAddress, gw2: MqttAddress) -> None:
-    """Many ask at the same time, on both: exactly one gets each filter."""
+    """Of concurrent claims on both gateways, exactly one wins each filter."""
     peers = [await Peer.connect((gw1, gw2)[n % 2]) for n in range(6)]
     for number in range(10):
         answers = await asyncio.gather(*(subscribe(peer, f"$exclusive/race/{number}") for peer in peers))
@@ -61,15 +61,15 @@ async def check_holding(gw1: MqttAddress, gw2: MqttAddress) -> None:
     assert await subscribe(holder, "$exclusive/a/#") == (TAKEN,)
     await end(old)
     while await subscribe(holder, "$exclusive/a/#") == (TAKEN,):
-        pass  # what an ended connection leaves, it leaves soon
-    assert await holder.unsubscribe("a/#") == (0,)  # the two are one
+        pass  # a closed connection's claim is released asynchronously
+    assert await holder.unsubscribe("a/#") == (0,)  # the plain and exclusive filters are one subscription
     assert await subscribe(other, "$exclusive/a/#") == (1,)
     for peer in (holder, other):
         await end(peer)
 
 
 async def check_lasting_sessions(gw1: MqttAddress, gw2: MqttAddress) -> None:
-    """A session keeps its hold while its client is away, and takes it along to another gateway."""
+    """A session keeps its claim while offline and when it moves to another gateway."""
     away = await Peer.connect(gw1, V5, "lasting", properties=LASTING)
     assert await subscribe(away, "$exclusive/l") == (1,)
     await end(away)
@@ -79,7 +79,7 @@ async def check_lasting_sessions(gw1: MqttAddress, gw2: MqttAddress) -> None:
     assert await subscribe(other, "$exclusive/l") == (TAKEN,)
     assert await subscribe(back, "$exclusive/l") == (1,)
     await end(back)
-    new = await Peer.connect(gw2, V5, "lasting", clean_start=True)  # its session ends, and with it the hold
+    new = await Peer.connect(gw2, V5, "lasting", clean_start=True)  # the claim ends with the session
     assert await subscribe(other, "$exclusive/l") == (1,)
     for peer in (new, other):
         await end(peer)
@@ -93,7 +93,9 @@ async def check_forms(gw1: MqttAddress) -> None:
 
 
 @pytest.mark.parametrize(("version", "reason"), [(V5, ReasonCode.TOPIC_FILTER_INVALID), (V3_1_1, 0x80)])
-async def test_they_are_off_by_default(start: Starting, version: ProtocolVersion, reason: int) -> None:
+async def test_exclusive_subscriptions_are_off_by_default(
+    start: Starting, version: ProtocolVersion, reason: int
+) -> None:
     _, gw1 = await start("gw1")
     peer = await Peer.connect(gw1, version)
     assert await subscribe(peer, "$exclusive/a", "a") == (reason, 1)

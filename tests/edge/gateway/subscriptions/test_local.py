@@ -11,7 +11,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 Q0, Q1 = Subscription(0), Subscription(1)
 
 
-def test_tells_the_first_and_the_last_holder() -> None:
+def test_reports_the_first_and_the_last_subscriber() -> None:
     local: LocalSubscriptions[str] = LocalSubscriptions()
     assert local.add("c1", "a", Q0)
     assert not local.add("c2", "a", Q1)
@@ -61,13 +61,13 @@ def test_finds_every_filter_that_matches(changes: list[tuple[bool, str]], topics
         elif filter in held:
             local.remove("c", filter)
             held.remove(filter)
-        for topic in topics:  # also what is remembered
+        for topic in topics:  # cached results too
             found = local.matching(topic)
             assert len(found) == len(set(found))
             assert set(found) == {one for one in held if matches(one, topic)}
 
 
-def test_the_filters_of_groups_are_apart() -> None:
+def test_shared_filters_are_kept_separate() -> None:
     local: LocalSubscriptions[str] = LocalSubscriptions()
     for filter, subscription in (("$share/g/a/+", Q0), ("a/+", Q1), ("a/#", Q0)):
         local.add("c", filter, subscription)
@@ -81,7 +81,7 @@ def test_the_filters_of_groups_are_apart() -> None:
     assert not local.counting("d", "b", "b")
 
 
-def test_what_is_remembered_of_topics_is_bounded() -> None:  # I10
+def test_the_topic_cache_is_bounded() -> None:  # I10
     local: LocalSubscriptions[str] = LocalSubscriptions()
     local.add("c", "#", Q0)
     for number in range(2 * local_subscriptions._CACHED_TOPICS):

@@ -1,4 +1,4 @@
-"""A client comes back to another gateway: from its CONNACK on, what is published leads there."""
+"""A client reconnects to another gateway: from its CONNACK on, publishes are routed there."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
 
 
 def routes_of_last_publish(cluster: Cluster) -> bytes:
-    """What its publisher's gateway knew that the router might not; there is no router here."""
+    """The pending routes that the publisher's gateway attached; no router runs here."""
     consumer = Consumer(
         {"bootstrap.servers": cluster.kafka, "group.id": "test", "enable.partition.eof": True}
     )
@@ -62,8 +62,10 @@ def routes_of_last_publish(cluster: Cluster) -> bytes:
 
 
 @pytest.mark.parametrize("kind", [DEVICE_KIND, NODE_KIND])
-async def test_a_message_of_qos_0_right_after_connack(cluster: Cluster, start: Starting, kind: str) -> None:
-    """Whether the session is to last, or to end with this connection."""
+async def test_qos_0_right_after_connack_is_routed_to_the_new_gateway(
+    cluster: Cluster, start: Starting, kind: str
+) -> None:
+    """Whether the session persists or ends with this connection."""
     _, gw2 = await start("gw2")
     gateway, gw1 = await start("gw1")
     away = await Peer.connect(gw2, V5, "c", properties=LASTING)
@@ -87,10 +89,10 @@ async def test_a_message_of_qos_0_right_after_connack(cluster: Cluster, start: S
 
 
 @pytest.mark.parametrize("role", ["combined", "edge"])
-async def test_a_gateway_writes_again_that_a_client_is_there(
+async def test_a_gateway_rewrites_a_stale_location_of_its_client(
     cluster: Cluster, start: Starting, role: str
 ) -> None:
-    """As another that stood still, and goes on, may have it where it was before."""
+    """A gateway that resumes after a stall may write the client's previous location."""
     if role == "edge":
         await start("gw2")
     _, gw1 = await start("gw1", role=role)

@@ -14,7 +14,7 @@ KEPT = (Subscription("a/b", 0), Subscription("a/#", 2))
 
 
 def resume(house: House, client: PlayedClient, **fields: Any) -> list[str]:
-    """A session goes on; what is returned fills when its subscriptions lead here."""
+    """Resume a session; the returned list fills when its subscriptions are rerouted."""
     done: list[str] = []
     granted = Granted("c", "handle", session_present=True, expiry=60, subscriptions=KEPT, **fields)
     house.subscribing.resume(cast(Connection, client), granted, lambda: done.append("resumed"))
@@ -22,7 +22,7 @@ def resume(house: House, client: PlayedClient, **fields: Any) -> list[str]:
 
 
 def leave(house: House, client: PlayedClient, *, is_kept: bool) -> list[str]:
-    """A connection ends; what is returned fills when the session's owner may be told."""
+    """End a connection; the returned list fills when the owner may be notified."""
     done: list[str] = []
     house.subscribing.leave(cast(Connection, client), is_kept, lambda: done.append("left"))
     return done
@@ -31,8 +31,8 @@ def leave(house: House, client: PlayedClient, *, is_kept: bool) -> list[str]:
 @pytest.mark.parametrize(
     ("moved", "is_persistent"), [(True, True), (False, False)], ids=["moved", "ends with the connection"]
 )
-async def test_a_session_goes_on_when_the_log_says_that_it_is_here(moved: bool, is_persistent: bool) -> None:
-    """Else a message of QoS 0, published right after CONNACK, would go where the client was before."""
+async def test_a_resume_waits_until_its_subscriptions_are_logged(moved: bool, is_persistent: bool) -> None:
+    """Otherwise a QoS 0 message published right after CONNACK would go to the previous gateway."""
     house, client = House(), PlayedClient(".*", is_persistent=is_persistent)
     house.log.is_held = True
     done = resume(house, client, moved=moved)
@@ -44,14 +44,14 @@ async def test_a_session_goes_on_when_the_log_says_that_it_is_here(moved: bool, 
     assert done == ["resumed"]
 
 
-async def test_a_session_that_was_here_waits_for_nothing() -> None:
+async def test_a_resume_on_the_same_node_does_not_wait() -> None:
     house = House()
     house.log.is_held = True
     assert resume(house, PlayedClient(".*")) == ["resumed"]
     assert house.log.records == []
 
 
-async def test_what_the_rules_allow_no_more_is_over_when_it_goes_on() -> None:
+async def test_a_resume_removes_revoked_subscriptions() -> None:
     house, client = House(), PlayedClient("a/b")
     house.log.is_held = True
     done = resume(house, client)
@@ -62,8 +62,8 @@ async def test_what_the_rules_allow_no_more_is_over_when_it_goes_on() -> None:
 
 
 @pytest.mark.parametrize("is_kept", [True, False])
-async def test_nothing_of_a_connection_comes_after_its_end(is_kept: bool) -> None:
-    """A record that was still under way could stand behind that of the gateway where the client is by then."""
+async def test_a_connections_end_waits_for_its_pending_records(is_kept: bool) -> None:
+    """A record still in flight could overwrite that of the client's next gateway."""
     house, client = House(), PlayedClient(".*")
     house.log.is_held = True
     resume(house, client, moved=True)
@@ -77,7 +77,7 @@ async def test_nothing_of_a_connection_comes_after_its_end(is_kept: bool) -> Non
     assert done == ["left"]
 
 
-async def test_nor_of_what_it_subscribed_to_a_moment_before() -> None:
+async def test_a_connections_end_waits_for_a_pending_subscribe() -> None:
     house, client = House(), PlayedClient(".*")
     house.log.is_held = True
     house.ask(client, "a")
@@ -87,7 +87,7 @@ async def test_nor_of_what_it_subscribed_to_a_moment_before() -> None:
     assert done == ["left"]
 
 
-async def test_nor_of_what_it_has_unsubscribed_from() -> None:
+async def test_a_connections_end_waits_for_a_pending_unsubscribe() -> None:
     house, client = House(), PlayedClient(".*")
     house.subscribe(client, "a")
     house.log.is_held = True

@@ -37,7 +37,7 @@ class Trace:
 
 
 class Routed(Record):
-    """A record of the downlink, with what Kafka says of it."""
+    """A downlink record with its Kafka metadata."""
 
     def topic(self) -> str:
         return "tbmq.msg.downlink.basic.gw1"
@@ -50,7 +50,7 @@ def inbound(client_id, topic):
     return InboundMessage(topic, b"secret", 1, False, [], client_id)
 
 
-def test_a_publish() -> None:
+def test_a_publish_is_traced_without_its_payload() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
     traced, other = inbound("c1", "a/b"), inbound("c2", "a/b")
     for one in (traced, other):
@@ -84,14 +84,14 @@ def test_a_remote_publish_carries_its_id_to_other_nodes():
     assert untraced.headers == []
 
 
-def test_a_fenced_publish():
+def test_a_fenced_publish_is_traced_as_refused():
     trace, message = Trace(TraceSwitch("t", "c1", None, 1), is_remote=True), inbound("c1", "a")
     trace.tracer.received(message, 1)
     trace.tracer.settled(message, FENCED)
     assert (trace.kinds(), trace.steps[-1]["reason"]) == (["received", "refused"], FENCED.error)
 
 
-def test_what_was_on_its_way_before_the_trace_began_is_passed_over() -> None:
+def test_messages_older_than_the_trace_are_skipped() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
     trace.tracer.settled(inbound("c1", "a"), Result(None, 0, 1))
     assert trace.steps == []
@@ -116,7 +116,7 @@ async def test_a_delivery_and_its_acknowledgement() -> None:
     assert len(trace.steps) == 3
 
 
-async def test_a_client_gets_what_others_publish() -> None:
+async def test_deliveries_to_a_traced_client_are_traced() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
     setting = Setting(PlayedClient("c1"), PlayedClient("c2"))
     for client in ("c1", "c2"):
@@ -126,7 +126,7 @@ async def test_a_client_gets_what_others_publish() -> None:
     assert [(step["step"], step.get("client")) for step in trace.steps] == [("routed", None), ("sent", "c1")]
 
 
-async def test_a_publishers_message_is_followed_to_all_who_get_it() -> None:
+async def test_a_traced_publishers_message_is_followed_to_all_receivers() -> None:
     trace = Trace(TraceSwitch("t", "p", None, 1))
     setting = Setting(PlayedClient("c1"), PlayedClient("c2"))
     for client in ("c1", "c2"):
@@ -136,7 +136,7 @@ async def test_a_publishers_message_is_followed_to_all_who_get_it() -> None:
     assert [step.get("client") for step in trace.steps] == [None, "c1", "c2"]
 
 
-async def test_what_is_not_wanted_is_not_traced() -> None:
+async def test_unselected_messages_are_not_traced() -> None:
     trace = Trace(TraceSwitch("t", "nobody", "other/#", 1))
     setting = Setting(PlayedClient("c1"))
     setting.subscribe("c1", "a", Subscription(0))
@@ -160,7 +160,7 @@ def test_a_persistent_clients_message() -> None:
     assert trace.steps[-1]["reason"] == "expired"
 
 
-async def test_what_is_refused_and_what_is_not_delivered() -> None:
+async def test_rejected_and_undelivered_messages_are_traced() -> None:
     trace = Trace(TraceSwitch("t", None, "a", 1))
     connection = cast(Connection, SimpleNamespace(client_id="c1"))
     trace.tracer.rejected(connection, Publish("a", b"", 1, packet_id=3), "not_authorized")

@@ -47,7 +47,7 @@ async def active(tracing):
     return tracing.active and [switch.trace for switch in tracing.active.switches]
 
 
-async def test_on_and_off(coordinator):
+async def test_switches_start_and_stop_traces(coordinator):
     coordinator.switch("before", 600)
     tracing = coordinator.edge()
     coordinator.switch("after", 600)

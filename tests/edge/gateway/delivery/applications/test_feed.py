@@ -1,4 +1,4 @@
-"""Feeds of applications: what a client is sent, what its owner is told, and when the reading is held."""
+"""Application feeds: deliveries, progress reports and back-pressure."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ class Setting:
                 self.feed.received(event)
 
 
-async def test_in_order_and_within_the_window() -> None:
+async def test_messages_are_sent_in_order_within_the_window() -> None:
     here = Setting(receive_maximum=2)
     here.take(0, 1, 2, 3)
     assert here.sent() == [(0, False), (1, False)]
@@ -116,7 +116,7 @@ async def test_in_order_and_within_the_window() -> None:
     assert here.told == [(Progress(0, acked=(1, 2)), None)]
 
 
-async def test_acknowledgements_gather(monkeypatch: Any) -> None:
+async def test_acknowledgements_are_batched(monkeypatch: Any) -> None:
     monkeypatch.setattr(reporting, "AT_MOST", 3)
     here = Setting()
     here.take(*range(6))
@@ -128,7 +128,7 @@ async def test_acknowledgements_gather(monkeypatch: Any) -> None:
     assert len(here.told) == 2
 
 
-async def test_gathered_acknowledgements_are_told_by_themselves(monkeypatch: Any) -> None:
+async def test_batched_acknowledgements_are_flushed_automatically(monkeypatch: Any) -> None:
     monkeypatch.setattr(reporting, "INTERVAL", 0.001)
     here = Setting()
     here.take(0)
@@ -138,7 +138,7 @@ async def test_gathered_acknowledgements_are_told_by_themselves(monkeypatch: Any
     assert here.told[0][0].floor == 1
 
 
-async def test_qos_2_is_noted_before_pubrel() -> None:  # I5
+async def test_qos_2_is_recorded_before_pubrel() -> None:  # I5
     here = Setting()
     here.take(0, 1, qos=2)
     here.sent()
@@ -167,7 +167,7 @@ async def test_releases_come_first_and_are_not_sent_again() -> None:
     assert here.feed.reading.floor == 5
 
 
-async def test_what_was_sent_before_gets_dup() -> None:
+async def test_resent_messages_have_dup_set() -> None:
     here = Setting(sent=(1, 7))
     here.take(0, 1, 2)
     assert here.sent() == [(0, False), (1, True), (2, False)]
@@ -175,15 +175,15 @@ async def test_what_was_sent_before_gets_dup() -> None:
     assert here.feed.end() == [0, 2, 7]
 
 
-async def test_what_was_sent_is_owed_when_it_was_unsubscribed_from_since() -> None:
-    """Case M49: what was begun is completed [MQTT-3.10.4-3]."""
+async def test_a_sent_message_is_completed_after_unsubscribing() -> None:
+    """M49: a delivery that has started is completed [MQTT-3.10.4-3]."""
     here = Setting(sent=(1,))
     here.client.subscriptions = {}
     here.take(0, 1, 2)
     assert here.sent() == [(1, True)]
 
 
-async def test_nobody_knows_what_was_sent() -> None:
+async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> None:
     here = Setting(sent=None)
     here.take(*range(12))
     assert here.sent() == [(offset, True) for offset in range(10)]
@@ -194,7 +194,7 @@ async def test_nobody_knows_what_was_sent() -> None:
     assert early.feed.end() == list(range(10))
 
 
-async def test_repeats_markers_and_poison_are_passed_over() -> None:
+async def test_duplicates_markers_and_poison_records_are_skipped() -> None:
     here = Setting()
     here.take(0, 1, source=lambda _: 5)
     here.take(2, qos=1, topic=probe_record.PROBE_KEY, filter=probe_record.PROBE_KEY)
@@ -206,7 +206,7 @@ async def test_repeats_markers_and_poison_are_passed_over() -> None:
     assert (here.counters.repeated_records, here.counters.poison_records) == (2, 1)
 
 
-async def test_what_matches_several_filters_comes_once_and_by_a_group_once_more() -> None:  # M14, M15
+async def test_overlapping_filters_give_one_copy_and_a_share_group_another() -> None:  # M14, M15
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(1, subscription_id=1),
@@ -224,7 +224,7 @@ async def test_what_matches_several_filters_comes_once_and_by_a_group_once_more(
 
 
 async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> None:
-    """Else what is sent again on the next connection, under the same packet id, could have another QoS."""
+    """Otherwise a resend on the next connection could have the same packet id but another QoS."""
     here = Setting()
     here.client.subscriptions = {"a": Subscription(1)}
     here.take(0, qos=2, filter="$share/g/a", partition=SOURCES)
@@ -239,7 +239,7 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     assert [one.qos for one in again.client.packets() if isinstance(one, Publish)] == [1, 2]
 
 
-async def test_what_nobody_wants_any_more_is_done_with() -> None:
+async def test_messages_without_a_subscription_are_skipped() -> None:
     here = Setting()
     here.client.subscriptions = {}
     here.take(0, 1)
@@ -247,7 +247,7 @@ async def test_what_nobody_wants_any_more_is_done_with() -> None:
     assert here.feed.reading.floor == 2
 
 
-async def test_a_slow_client_holds_the_reading() -> None:  # I10
+async def test_a_slow_client_pauses_reading() -> None:  # I10
     here = Setting(receive_maximum=1, bounds=Bounds(4, 10_000))
     here.take(*range(5))
     assert here.held == [True]
@@ -259,7 +259,7 @@ async def test_a_slow_client_holds_the_reading() -> None:  # I10
     assert here.held == [True, False]
 
 
-async def test_large_messages_hold_the_reading() -> None:
+async def test_large_messages_pause_reading() -> None:
     here = Setting(receive_maximum=1, bounds=Bounds(1_000, 9))
     here.take(*range(100, 104))
     assert here.held == []
@@ -267,7 +267,7 @@ async def test_large_messages_hold_the_reading() -> None:
     assert here.held == [True]
 
 
-async def test_a_packet_id_in_use_holds_back_what_stands_behind_it() -> None:
+async def test_a_packet_id_in_use_blocks_later_messages() -> None:
     here = Setting(Progress(3))
     here.take(3, 4, 65_538, 65_540)
     assert here.sent() == [(3, False), (4, False)]
@@ -278,7 +278,7 @@ async def test_a_packet_id_in_use_holds_back_what_stands_behind_it() -> None:
 
 
 class PlayedPace:
-    """Lets one message go at each moment that the test names."""
+    """A pace whose tokens the test supplies."""
 
     def __init__(self, rate: float, _now: float) -> None:
         assert rate == 7
@@ -289,7 +289,7 @@ class PlayedPace:
         return 0.0 if self.tokens >= 0 else 1_000.0
 
 
-async def test_what_had_gathered_comes_at_its_pace_and_all_else_behind_it(monkeypatch: Any) -> None:
+async def test_the_backlog_is_paced_and_live_messages_follow_it(monkeypatch: Any) -> None:
     paces: list[PlayedPace] = []
 
     def make(rate: float, now: float) -> PlayedPace:

@@ -1,4 +1,4 @@
-"""Applications on two gateways and a real Kafka; what the router would write, the test does."""
+"""Applications on two gateways and a real Kafka; the test stands in for the router."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ SOURCE = 1_000_000  # beyond the end of `tbmq.msg.all`, where an edge's subscrip
 
 
 class Application:
-    """A client at the level of packets."""
+    """A packet-level client."""
 
     def __init__(self, raw: Raw) -> None:
         self.raw = raw
@@ -45,7 +45,7 @@ class Application:
         return packet
 
     async def take(self, count: int) -> list[int]:
-        """The numbers of so many messages, each acknowledged."""
+        """Receive and acknowledge messages; returns their numbers."""
         numbers = []
         for _ in range(count):
             packet = await self.next()
@@ -83,7 +83,7 @@ class Router:
         self._next = 0
 
     def write(self, count: int, qos: int = 1) -> list[int]:
-        """So many messages; returns their numbers."""
+        """Write messages; returns their numbers."""
         numbers = list(range(self._next, self._next + count))
         for number in numbers:
             headers: Any = message_headers((0, SOURCE + number), qos, TOPIC, TOPIC)
@@ -110,7 +110,7 @@ async def two(start: Starting, request) -> tuple[MqttAddress, MqttAddress]:
 
 @pytest.fixture(params=["plain", "hashed"])
 def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> str:
-    """An id that nobody else has."""
+    """A unique client id."""
     name = unique("app")
     return name if request.param == "hashed" else name.replace("-", "x")
 
@@ -120,7 +120,7 @@ def client_id(unique: Callable[[str], str], request: pytest.FixtureRequest) -> s
     [(4, "combined", "plain"), (5, "combined", "hashed"), (5, "edge", "plain")],
     indirect=["two", "client_id"],
 )
-async def test_what_came_while_it_was_away(
+async def test_messages_queued_while_offline_are_delivered(
     cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str, version: int
 ) -> None:
     router = Router(cluster, client_id)
@@ -142,7 +142,7 @@ async def test_what_came_while_it_was_away(
         assert await here.take(1) == new
 
 
-async def test_what_is_not_acknowledged_comes_again_under_the_same_packet_id(
+async def test_unacknowledged_messages_are_resent_with_the_same_packet_id(
     cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
 ) -> None:
     router = Router(cluster, client_id)
@@ -181,7 +181,7 @@ async def test_a_clean_start_begins_at_the_end(
         assert await here.take(len(new := router.write(2))) == new
 
 
-async def test_a_slow_one_loses_nothing(cluster: Cluster, start: Starting, client_id: str) -> None:  # I10
+async def test_a_slow_client_loses_nothing(cluster: Cluster, start: Starting, client_id: str) -> None:  # I10
     _, address = await start("gw1", application_clients="app.*", max_queued=50)
     router = Router(cluster, client_id)
     async with application(address, client_id) as here:
@@ -190,7 +190,7 @@ async def test_a_slow_one_loses_nothing(cluster: Cluster, start: Starting, clien
         assert await here.take(len(numbers)) == numbers
 
 
-async def test_without_a_topic_nothing_is_kept(
+async def test_an_application_without_a_topic_has_no_persistent_session(
     cluster: Cluster, start: Starting, unique: Callable[[str], str]
 ) -> None:
     _, address = await start("gw1", application_clients="app.*", application_id_validation=False)
@@ -227,7 +227,7 @@ async def test_an_application_becomes_a_device(cluster: Cluster, start: Starting
         assert await here.take(len(new := router.write(2))) == new
 
 
-async def test_a_topic_that_was_removed_by_hand_is_made_anew(
+async def test_a_manually_deleted_topic_is_recreated(
     cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
 ) -> None:
     async with application(two[0], client_id) as here:
@@ -246,7 +246,7 @@ async def test_a_topic_that_was_removed_by_hand_is_made_anew(
         assert await here.take(2) == [3, 4]
 
 
-async def test_the_floor_is_told_to_the_owner(
+async def test_the_floor_is_reported_to_the_owner(
     cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
 ) -> None:
     router = Router(cluster, client_id)

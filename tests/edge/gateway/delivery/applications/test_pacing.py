@@ -1,4 +1,4 @@
-"""Paces, on a clock of the test's own."""
+"""Pacing, on a fake clock."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def taken(pace: Pace, now: float) -> int:
 
 @pytest.mark.parametrize("rate", [0.5, 3.0, 1_000.0, 20_000.0])
 @pytest.mark.parametrize("tick", [0.000_1, 0.007, 0.04])
-def test_never_faster_and_hardly_slower(rate: float, tick: float) -> None:
+def test_the_pace_approaches_but_never_exceeds_the_rate(rate: float, tick: float) -> None:
     pace = Pace(rate, 100.0)
     count = 0
     for number in range(int(2 / tick)):
@@ -26,17 +26,17 @@ def test_never_faster_and_hardly_slower(rate: float, tick: float) -> None:
     assert count >= rate * 2 * 0.98 - 2
 
 
-def test_a_pause_is_not_caught_up_with() -> None:
+def test_a_pause_does_not_cause_a_burst() -> None:
     pace = Pace(100.0, 0.0)
     assert taken(pace, 0.0) == 1
     assert taken(pace, 50.0) <= 7
 
 
-def test_it_tells_when_to_ask_again() -> None:
+def test_the_pace_reports_when_to_retry() -> None:
     pace = Pace(4.0, 0.0)
     assert [pace.wait(0.0), pace.wait(0.0), pace.wait(0.25)] == [0.0, 0.25, 0.0]
 
 
-def test_no_rate_is_any_rate() -> None:
+def test_no_rate_means_unlimited() -> None:
     pace = Pace(0.0, 0.0)
     assert not any(pace.wait(0.0) for _ in range(10_000))

@@ -1,4 +1,4 @@
-"""Readings: what is new, how far the floor is, and that whoever goes on from its progress goes on where it was."""
+"""Read progress: deduplication, the floor, and resuming from saved progress."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def route(offset: int, partition: int = 0, filter: str = "a") -> Route:
     return Route(partition, offset, "a", filter)
 
 
-def test_the_floor_follows_the_first_that_is_under_way() -> None:
+def test_the_floor_follows_the_oldest_message_in_flight() -> None:
     here = Reading(Progress(5))
     assert [here.take(offset, route(offset)) for offset in (5, 6, 9)] == [NEW] * 3
     assert (here.floor, here.position) == (5, 10)
@@ -28,7 +28,7 @@ def test_the_floor_follows_the_first_that_is_under_way() -> None:
     assert here.progress().floor == 10
 
 
-def test_markers_and_gaps_are_nobodys() -> None:
+def test_markers_and_gaps_are_skipped() -> None:
     here = Reading(Progress(5))
     here.skip(5)
     assert here.floor == 6
@@ -39,9 +39,9 @@ def test_markers_and_gaps_are_nobodys() -> None:
     assert here.floor == 10
 
 
-def test_repeats() -> None:
+def test_duplicates_are_dropped_and_counted() -> None:
     here = Reading(Progress(0))
-    group = "$share/g/a"  # what comes by a group is a message of its own, by another filter it is the same
+    group = "$share/g/a"  # a shared delivery is separate; one through another filter is a duplicate
     sources = [
         route(7),
         route(7),
@@ -55,7 +55,7 @@ def test_repeats() -> None:
     assert here.repeated == 3
 
 
-def test_what_was_received_goes_on_with_its_release() -> None:
+def test_a_received_message_resumes_with_pubrel() -> None:
     here = Reading(Progress(0, acked=(1, 3), received=(0, 3)))
     assert here.received_offsets == [0, 3]
     here.done(3)  # PUBCOMP, before it was read again
@@ -71,13 +71,13 @@ def test_what_was_received_goes_on_with_its_release() -> None:
     assert here.progress().floor == 4
 
 
-def test_what_retention_took_is_forgotten() -> None:
+def test_offsets_deleted_by_retention_are_forgotten() -> None:
     here = Reading(Progress(0, acked=(1, 3)))
     here.take(10, route(10))
     assert here.progress() == Progress(10)
 
 
-# A topic: at each offset a source position, which may be a repeat, or a marker.
+# A topic: at each offset a source position, which may be a duplicate, or a marker.
 topics = st.lists(
     st.none() | st.tuples(st.integers(0, 1), st.integers(0, 6), st.sampled_from("ab")), max_size=25
 )
@@ -88,10 +88,10 @@ connections = st.lists(st.tuples(st.integers(0, 25), st.sets(st.integers(0, 24))
 
 
 @given(topics, connections)
-def test_however_often_it_is_begun_anew(
+def test_messages_are_resent_across_restarts_until_acknowledged(
     topic: list[tuple[int, int, str] | None], connections: list[tuple[int, set[int]]]
 ) -> None:
-    """Each message of the topic, judged once as a whole, is sent until it is done with, and never after."""
+    """Each distinct message is sent until it is acknowledged, and never afterwards."""
 
     def read(reading: Reading, end: int) -> list[int]:
         new = []

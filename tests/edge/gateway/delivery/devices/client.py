@@ -23,7 +23,7 @@ LIMITS = ServerLimits(maximum_in_flight=10)
 
 
 class PlayedConnection:
-    """What a feed knows of a connection, with the client's end in the test's hand."""
+    """A feed's view of a connection; the test controls the client side."""
 
     tracer = None
     id = "connection"
@@ -47,7 +47,7 @@ class PlayedConnection:
         self.has_changed.set()
 
     def find(self, topic: str | None, filter: str) -> Mapping[str, Subscription]:
-        """What counts for a message."""
+        """The subscription options that apply to a message."""
         local: LocalSubscriptions[str] = LocalSubscriptions()
         for held, subscription in self.subscriptions.items():
             local.add(self.client_id, held, subscription)
@@ -58,7 +58,7 @@ class PlayedConnection:
         return read_all(self.core.data_to_send(), self.core.version)
 
     def answer(self, *packets: Packet) -> Iterator[DeliveryCompleted | DeliveryReceived]:
-        """The client sends; the events that are a feed's."""
+        """Send from the client; returns the events for the feed."""
         self._receive(*packets)
         for event in self.core.events_received():
             if isinstance(event, DeliveryCompleted | DeliveryReceived):

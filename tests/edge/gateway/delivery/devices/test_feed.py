@@ -22,7 +22,7 @@ from tests.edge.gateway.delivery.devices.client import PlayedConnection, message
 
 
 class PlayedAcknowledgements:
-    """Notes them; what is received becomes durable when the test says so."""
+    """Records acknowledgements; the test decides when a PUBREC is durable."""
 
     def __init__(self) -> None:
         self.done: list[int] = []
@@ -90,7 +90,7 @@ async def test_loaded_then_live_in_the_order_of_the_log() -> None:
     assert here.log.done == [9, 3]
 
 
-async def test_the_window_and_then_the_rest() -> None:
+async def test_messages_beyond_the_window_wait_for_acknowledgements() -> None:
     here = Setting(receive_maximum=2)
     here.load([message(n) for n in range(5)])
     assert [payload for _, payload, _ in here.publishes()] == [b"0", b"1"]
@@ -98,7 +98,7 @@ async def test_the_window_and_then_the_rest() -> None:
     assert [payload for _, payload, _ in here.publishes()] == [b"2"]
 
 
-async def test_a_packet_id_in_use_holds_back_what_stands_behind_it() -> None:
+async def test_a_packet_id_in_use_blocks_later_messages() -> None:
     here = Setting()
     here.load([message(3), message(4), message(65_538), message(65_540)])
     assert [payload for _, payload, _ in here.publishes()] == [b"3", b"4"]
@@ -118,7 +118,7 @@ async def test_a_long_log_keeps_its_order_when_packet_ids_wrap() -> None:
     assert seen == [b"%d" % n for n in range(65_530, 65_545)]
 
 
-async def test_qos_2_is_noted_before_pubrel_and_done_at_pubcomp() -> None:
+async def test_qos_2_is_recorded_before_pubrel_and_completed_at_pubcomp() -> None:
     here = Setting()
     here.load([message(3, qos=2)])
     here.publishes()
@@ -132,7 +132,7 @@ async def test_qos_2_is_noted_before_pubrel_and_done_at_pubcomp() -> None:
     assert here.log.done == [3]
 
 
-async def test_what_was_received_goes_on_with_pubrel_and_before_all_else() -> None:  # M32 (c)
+async def test_received_messages_resume_with_pubrel_first() -> None:  # M32 (c)
     here = Setting(receive_maximum=1)
     here.load([message(5)], {3})
     assert here.client.packets() == [PubRel(packet_id(3))]
@@ -141,7 +141,7 @@ async def test_what_was_received_goes_on_with_pubrel_and_before_all_else() -> No
     assert [payload for _, payload, _ in here.publishes()] == [b"5"]
 
 
-async def test_sent_before_means_dup_and_no_expiry() -> None:  # M21, M32
+async def test_resent_messages_have_dup_set_and_do_not_expire() -> None:  # M21, M32
     expired = MessageProperties(message_expiry=1, published_at_ms=int(time.time() * 1000) - 5_000)
     here = Setting()
     stored = [message(1, properties=expired), message(2), message(3, properties=expired)]
@@ -151,7 +151,7 @@ async def test_sent_before_means_dup_and_no_expiry() -> None:  # M21, M32
     assert here.counters.dropped_expired == 1
 
 
-async def test_nobody_knows_what_was_sent() -> None:
+async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> None:
     here = Setting()
     here.load([message(n) for n in range(12)], sent=None)
     assert [dup for _, _, dup in here.publishes()] == [True] * 10
@@ -163,7 +163,7 @@ async def test_nobody_knows_what_was_sent() -> None:
     ("subscription", "publisher"),
     [(None, "p"), (Subscription(0), "p"), (Subscription(2, no_local=True), "c")],
 )
-async def test_what_is_not_for_the_client_is_done_with(
+async def test_messages_not_for_the_client_are_completed_unsent(
     subscription: Subscription | None, publisher: str
 ) -> None:
     here = Setting()
@@ -182,10 +182,10 @@ async def test_what_is_not_for_the_client_is_done_with(
         (Subscription(2, floors=(7,)), "p"),
     ],
 )
-async def test_what_was_sent_is_owed_whatever_was_unsubscribed_from_since(
+async def test_a_sent_message_is_completed_after_unsubscribing(
     subscription: Subscription | None, publisher: str
 ) -> None:
-    """Case M49: what was begun is completed [MQTT-3.10.4-3]; what only may have been sent is not known to be begun."""
+    """M49: a started delivery is completed [MQTT-3.10.4-3]; a possibly sent one does not count as started."""
     stored = [message(1, qos=2, publisher=publisher), message(2, publisher=publisher)]
     here = Setting()
     here.client.subscriptions = {"a": subscription} if subscription else {}
@@ -198,14 +198,14 @@ async def test_what_was_sent_is_owed_whatever_was_unsubscribed_from_since(
     assert guessing.publishes() == []
 
 
-async def test_what_was_published_before_the_subscription() -> None:  # M26
+async def test_messages_older_than_the_subscription_are_skipped() -> None:  # M26
     here = Setting()
     here.client.subscriptions = {"a": Subscription(1, floors=(7,))}
     here.load([message(6), message(7), message(8)])
     assert [payload for _, payload, _ in here.publishes()] == [b"8"]
 
 
-async def test_one_copy_by_all_filters_that_match() -> None:  # M14, M15
+async def test_overlapping_filters_give_one_copy() -> None:  # M14, M15
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(1, subscription_id=1),
@@ -222,15 +222,15 @@ async def test_one_copy_by_all_filters_that_match() -> None:  # M14, M15
     ]
 
 
-async def test_the_filter_of_the_record_has_ended_but_not_the_others() -> None:
-    """Their records were never written for a reader, as this one stands for them."""
+async def test_a_record_of_an_ended_filter_serves_the_remaining_filters() -> None:
+    """This record stands for the other filters, so a reader never sees theirs."""
     here = Setting()
     here.client.subscriptions = {"+": Subscription(1)}
     here.load([message(1, qos=2)])
     assert here.publishes() == [(packet_id(1), b"1", False)]
 
 
-async def test_what_one_of_two_filters_does_not_want_as_its_own() -> None:  # M53
+async def test_no_local_excludes_only_its_own_filter() -> None:  # M53
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(2, no_local=True),
@@ -253,8 +253,8 @@ async def test_poison_is_counted_and_stops_nothing() -> None:  # I10
 
 
 @pytest.mark.mqtt(v5="4.4.0-2 4.8.2-6")
-async def test_what_the_client_refuses_is_done_with() -> None:
-    """It is not sent again, and if it was a group's, no other member gets it: the log says that it is acknowledged."""
+async def test_a_message_that_the_client_rejects_is_completed() -> None:
+    """It is logged as acknowledged, so it is neither resent nor given to another member."""
     here = Setting()
     here.load([message(1), message(2, qos=2)])
     assert len(here.publishes()) == 2
@@ -265,7 +265,7 @@ async def test_what_the_client_refuses_is_done_with() -> None:
     assert here.client.packets() == []
 
 
-async def test_the_end_tells_what_was_sent() -> None:
+async def test_ending_reports_the_sent_offsets() -> None:
     here = Setting(receive_maximum=2)
     here.load([message(1), message(2), message(3)])
     here.answer(PubAck(packet_id(1)))
@@ -273,8 +273,8 @@ async def test_the_end_tells_what_was_sent() -> None:
     assert here.log.done == [1]
 
 
-async def test_the_end_of_a_feed_that_never_began_tells_nothing() -> None:
-    """What was sent before still was."""
+async def test_ending_an_unstarted_feed_reports_nothing() -> None:
+    """The earlier sent offsets remain valid."""
     here = Setting()
     here.take()
     assert here.feed.unacknowledged() is None

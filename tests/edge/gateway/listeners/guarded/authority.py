@@ -21,7 +21,7 @@ class Issued:
     """A certificate with its key, as files and as the certificate itself."""
 
     certificate: Path
-    """The chain: its own first, then those between it and the root."""
+    """The chain: the leaf, then the intermediates."""
     key: Path
     x509: x509.Certificate
     private_key: ec.EllipticCurvePrivateKey
@@ -33,7 +33,7 @@ class Issued:
 
 
 class Authority:
-    """Issues certificates; `root` of it is what others are to trust."""
+    """Issues certificates; `root` is the trust anchor."""
 
     def __init__(self, folder: Path, name: str = "root", above: Authority | None = None) -> None:
         self.folder = folder
@@ -101,7 +101,7 @@ def _identified(
     *,
     is_authority: bool,
 ) -> x509.CertificateBuilder:
-    """What strict readers want, as Python's are from 3.13 on: whose key it is, who signed it, and for what."""
+    """The key identifiers and key usage that strict verifiers require, such as Python 3.13 and later."""
     signer = issuer.private_key.public_key() if issuer else key
     usage = x509.KeyUsage(
         digital_signature=not is_authority, key_cert_sign=is_authority, crl_sign=is_authority,

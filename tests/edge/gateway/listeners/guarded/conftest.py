@@ -37,7 +37,7 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 @pytest.fixture(scope="module")
 def settings(authority: Authority) -> dict[str, Any]:
-    """Of the TLS listener alone."""
+    """Settings that enable only the TLS listener."""
     own = authority.issue("server", is_server=True)
     return {
         "tcp_enabled": False,

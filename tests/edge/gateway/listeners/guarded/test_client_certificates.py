@@ -1,4 +1,4 @@
-"""Certificates: those that clients show, and the listener's own when it changes."""
+"""Client certificates, and reloading the listener's certificate."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.live.peers import eventually
 
 
 async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, ...] | None:
-    """The certificates that a client with such a context has shown; None where it is not let in."""
+    """The certificates that a client with this context presented; None if it is rejected."""
     async with open_listeners(**settings) as (doorman, listeners):
         try:
             async with tls_client(listeners.tls, own) as client:
@@ -38,10 +38,10 @@ async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, .
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-async def test_clients_certificates(
+async def test_client_certificates_are_verified_according_to_the_mode(
     authority: Authority, settings: dict[str, Any], tmp_path: Path, version: ssl.TLSVersion
 ) -> None:
-    """The whole verified chain is known; what is not valid, or not of the authorities, or none, is not let in."""
+    """The whole verified chain is available; invalid, untrusted or missing certificates are rejected."""
     factory = Authority(tmp_path / "factory", "factory", above=authority)
     device = factory.issue("device")
     strangers = Authority(tmp_path / "strangers")
@@ -62,7 +62,7 @@ async def test_clients_certificates(
         assert await shown(settings, context) == ()
 
 
-async def test_what_is_shown_beside_the_chain_proves_nothing(
+async def test_certificates_outside_the_verified_chain_are_ignored(
     authority: Authority, settings: dict[str, Any], tmp_path: Path
 ) -> None:
     device, administrator = authority.issue("device"), authority.issue("administrator")
@@ -77,7 +77,7 @@ async def test_what_is_shown_beside_the_chain_proves_nothing(
 async def test_a_resumed_session_shows_its_own_certificate(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
-    """Sessions of TLS 1.2 may be resumed by their id; the client is who it was, but the chain is not told again."""
+    """A TLS 1.2 session resumed by id keeps the client's certificate, but not its chain."""
     device = authority.issue("device")
     context = client_context(authority, device)
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -105,10 +105,10 @@ async def test_a_resumed_session_shows_its_own_certificate(
 
 
 @pytest.mark.parametrize("signalled", [False, True])
-async def test_a_new_certificate_while_clients_stay(
+async def test_a_certificate_reload_keeps_clients_connected(
     authority: Authority, settings: dict[str, Any], tmp_path: Path, signalled: bool
 ) -> None:
-    """By the files' change or by SIGHUP: new clients see the new one, those who are in go on."""
+    """After a file change or SIGHUP, new clients see the new certificate."""
     first, second = authority.issue("first", is_server=True), authority.issue("second", is_server=True)
     own, key = tmp_path / "own.pem", tmp_path / "own.key"
     shutil.copy(first.certificate, own)

@@ -1,4 +1,4 @@
-"""Clients that do not get as far as MQTT: they block nobody, and nothing of them is left."""
+"""Connections that never reach MQTT block no client and leak nothing."""
 
 from __future__ import annotations
 
@@ -19,8 +19,10 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
 from tests.live.peers import eventually
 
 
-async def test_junk_and_silence_block_nobody(authority: Authority, settings: dict[str, Any]) -> None:
-    """M47: 110 sockets that shake no hands; those who do get in meanwhile, and of the others nothing is left."""
+async def test_junk_and_idle_sockets_do_not_block_clients(
+    authority: Authority, settings: dict[str, Any]
+) -> None:
+    """M47: clients connect while 110 sockets never finish a handshake; those sockets are cleaned up."""
     junk = [b""] * 50 + [connect_packet("plain")] * 50 + [client_hello()] * 10
     brief = {"handshake_timeout": 1.0, "connect_timeout": 1.0}
     async with open_listeners(**settings, **brief) as (doorman, listeners):
@@ -37,10 +39,10 @@ async def test_junk_and_silence_block_nobody(authority: Authority, settings: dic
             writer.close()
         await eventually(lambda: doorman.counters.failed_handshakes == len(junk), "all are counted")
         assert len(doorman.inside) == doorman.counters.connections == 5
-    # and the fixture looks for tasks and descriptors
+    # the fixture also checks for leaked tasks and descriptors
 
 
-async def test_closing_turns_away_who_is_in_a_handshake_and_leaves_who_is_in(
+async def test_closing_aborts_handshakes_and_keeps_established_connections(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
     async with (
@@ -60,8 +62,10 @@ async def test_closing_turns_away_who_is_in_a_handshake_and_leaves_who_is_in(
             await asyncio.open_connection(*listeners.tls)
 
 
-async def test_no_more_than_there_may_be(authority: Authority, settings: dict[str, Any]) -> None:
-    """Those at their handshake count, too; a place is free when its socket is gone."""
+async def test_the_connection_limit_includes_handshakes(
+    authority: Authority, settings: dict[str, Any]
+) -> None:
+    """A slot is freed when its socket closes."""
     async with open_listeners(**settings, tls_max_connections=2) as (doorman, listeners):
         assert listeners.tls is not None
         context = client_context(authority)

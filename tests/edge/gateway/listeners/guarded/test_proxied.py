@@ -42,7 +42,7 @@ async def connected(address: tuple[str, int] | None) -> tuple[asyncio.StreamRead
 
 
 async def entered(doorman: Doorman, sent: bytes, address: tuple[str, int] | None) -> tuple[str, str]:
-    """What is known of where a client comes from, that sends this and is let in."""
+    """The recorded origin of a client that sends these bytes and is accepted."""
     _, writer = await connected(address)
     writer.write(sent)
     await within(doorman.published.get())
@@ -54,7 +54,7 @@ async def entered(doorman: Doorman, sent: bytes, address: tuple[str, int] | None
 
 
 @pytest.mark.parametrize("header", [LINE, BINARY])
-async def test_the_proxys_word_counts_over_tcp_and_websocket(header: bytes) -> None:
+async def test_the_proxy_header_sets_the_address_over_tcp_and_websocket(header: bytes) -> None:
     """What follows the header in the same segment is not lost."""
     packets = connect_packet("c") + write_packet(Publish("t", b""), V5)
     async with open_listeners(proxied=True, ws_enabled=True) as (doorman, listeners):
@@ -85,12 +85,14 @@ async def test_the_header_comes_before_the_handshake(
         writer.close()
         await within(doorman.ends.get())
 
-        with pytest.raises((OSError, asyncio.IncompleteReadError)):  # and without it there is none
+        with pytest.raises(
+            (OSError, asyncio.IncompleteReadError)
+        ):  # without the header there is no handshake
             async with tls_client(listeners.tls, client_context(authority)) as client:
                 await client.enter()
 
 
-async def test_the_proxys_own_connections_are_told_by_their_socket() -> None:
+async def test_the_proxys_own_connections_use_the_socket_address() -> None:
     async with open_listeners(proxied=True) as (doorman, listeners):
         packets = connect_packet("c") + write_packet(Publish("t", b""), V5)
         for header in (LOCAL, b"PROXY UNKNOWN\r\n"):
@@ -99,7 +101,7 @@ async def test_the_proxys_own_connections_are_told_by_their_socket() -> None:
             assert host == "127.0.0.1"
 
 
-async def test_nobody_is_believed_where_no_proxy_is_told_of() -> None:
+async def test_proxy_headers_are_not_trusted_unless_configured() -> None:
     """One listener may be behind a proxy, and another not."""
     async with open_listeners(ws_enabled=True, ws_proxied=True) as (doorman, listeners):
         reader, writer = await connected(listeners.tcp)
@@ -121,7 +123,7 @@ async def test_nobody_is_believed_where_no_proxy_is_told_of() -> None:
     "junk", [b"", b"PROXY ", LINE[:-2], BINARY[:20], connect_packet("c"), b"PROXY TCP4 x\r\n"]
 )
 @pytest.mark.parametrize("leaves", [False, True])
-async def test_junk_and_silence_instead_of_a_header(
+async def test_invalid_or_missing_headers_close_the_connection(
     junk: bytes, leaves: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "edge.gateway.listeners")
@@ -137,7 +139,7 @@ async def test_junk_and_silence_instead_of_a_header(
         assert "before MQTT" in caplog.text
 
 
-async def test_no_more_connections_than_there_may_be() -> None:
+async def test_the_connection_limit_is_enforced() -> None:
     async with open_listeners(tcp_max_connections=2, ws_enabled=True) as (doorman, listeners):
         async with tls_client(listeners.tcp, None) as first:
             await first.enter("first")
@@ -159,7 +161,7 @@ async def test_no_more_connections_than_there_may_be() -> None:
         assert doorman.counters.connections_over_limit == 1
 
 
-async def test_a_host_by_its_name_and_one_that_is_elsewhere() -> None:
+async def test_a_host_name_binds_and_a_foreign_address_fails() -> None:
     async with (
         open_listeners(tcp_max_connections=1, host="localhost") as (_, listeners),
         tls_client(listeners.tcp, None) as client,
@@ -171,10 +173,10 @@ async def test_a_host_by_its_name_and_one_that_is_elsewhere() -> None:
     assert raised.value.filename == "192.0.2.1:0"
 
 
-async def test_without_descriptors_it_waits(
+async def test_accepting_resumes_after_descriptor_exhaustion(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """It says so once a try, and accepts who has come meanwhile when there are some again."""
+    """Each failed attempt is logged once, and waiting clients are accepted when descriptors are free."""
     monkeypatch.setattr(guarded_port, "_ERROR_PAUSE", 0.1)
     async with open_listeners(tcp_max_connections=10) as (doorman, listeners):
         client = socket.socket()

@@ -1,4 +1,4 @@
-"""How many connections may come in a time: who opens too many is turned away, who comes with many others waits."""
+"""Connection rates: exceeding the per-address rate rejects, exceeding the total rate delays."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PACKETS = connect_packet("c") + write_packet(Publish("t", b""), V5)
 
 
 async def is_turned_away(address: tuple[str, int], *sent: bytes) -> bool:
-    """Whether a connection is closed and not a byte said."""
+    """Whether a connection is closed without a response."""
     reader, writer = await connected(address)
     try:
         for data in sent:
@@ -30,8 +30,8 @@ async def is_turned_away(address: tuple[str, int], *sent: bytes) -> bool:
         writer.close()
 
 
-async def test_an_address_that_opens_too_many() -> None:
-    """Nobody but itself is concerned, whatever it does."""
+async def test_an_address_above_its_connection_rate_is_rejected() -> None:
+    """Other addresses are unaffected."""
     async with open_listeners(address_rate="2:3600") as (doorman, listeners):
         writers = [(await connected(listeners.tcp))[1] for _ in range(2)]
         for writer in writers:
@@ -45,7 +45,7 @@ async def test_an_address_that_opens_too_many() -> None:
             await within(doorman.ends.get())
 
 
-async def test_behind_a_proxy_it_is_the_clients_address() -> None:
+async def test_behind_a_proxy_the_rate_applies_to_the_clients_address() -> None:
     async with open_listeners(address_rate="1:3600", proxied=True) as (doorman, listeners):
         _, writer = await connected(listeners.tcp)
         writer.write(LINE + PACKETS)
@@ -60,7 +60,9 @@ async def test_behind_a_proxy_it_is_the_clients_address() -> None:
             await within(doorman.ends.get())
 
 
-async def test_no_handshake_is_made_with_it(authority: Authority, settings: dict[str, Any]) -> None:
+async def test_a_rate_limited_address_gets_no_tls_handshake(
+    authority: Authority, settings: dict[str, Any]
+) -> None:
     context = client_context(authority)
     async with (
         open_listeners(**settings, address_rate="1:3600") as (doorman, listeners),
@@ -72,8 +74,8 @@ async def test_no_handshake_is_made_with_it(authority: Authority, settings: dict
         assert (doorman.counters.connections_over_rate, doorman.counters.failed_handshakes) == (1, 0)
 
 
-async def test_many_at_once_wait_for_their_turn() -> None:
-    """No connection is lost; the last of six comes when four of ten a second have come back."""
+async def test_a_burst_of_connections_is_paced() -> None:
+    """No connection is lost; the last of six waits for four tokens, at ten per second."""
     async with open_listeners(connection_rate="2:1", ws_enabled=True) as (doorman, listeners):
         loop = asyncio.get_running_loop()
         began_at = loop.time()

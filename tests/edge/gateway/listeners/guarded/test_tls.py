@@ -1,4 +1,4 @@
-"""The listeners with TLS on real sockets: who gets in, and that all that holds over TCP holds there."""
+"""TLS listeners on real sockets: handshakes, and the same guarantees as over TCP."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import (
 from tests.live.peers import eventually
 
 
-async def test_a_client_comes_in_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:
+async def test_a_tls_client_connects_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:
     async with open_listeners(**settings) as (doorman, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             await client.enter()
@@ -49,8 +49,10 @@ async def test_a_client_comes_in_and_is_served(authority: Authority, settings: d
     assert doorman.counters.failed_handshakes == 0
 
 
-async def test_all_at_once_without_waiting(authority: Authority, settings: dict[str, Any]) -> None:
-    """What a client sends together with the end of its handshake is not lost, nor that it left right after it."""
+async def test_packets_sent_with_the_end_of_the_handshake_are_processed(
+    authority: Authority, settings: dict[str, Any]
+) -> None:
+    """Neither the packets nor the close that follows them are lost."""
     async with open_listeners(**settings) as (doorman, listeners):
         incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         tls = client_context(authority).wrap_bio(incoming, outgoing, server_hostname="127.0.0.1")
@@ -66,9 +68,7 @@ async def test_all_at_once_without_waiting(authority: Authority, settings: dict[
         tls.write(connect_packet("hasty") + write_packet(Publish("t", b"bye"), V5))
         with pytest.raises(ssl.SSLWantReadError):
             tls.unwrap()
-        writer.write(
-            outgoing.read()
-        )  # the handshake's end, CONNECT, PUBLISH and the farewell, in one segment
+        writer.write(outgoing.read())  # the handshake's end, CONNECT, PUBLISH and the close, in one segment
         assert (await within(doorman.published.get())).payload == b"bye"
         await within(doorman.ends.get())
         while await within(reader.read(65_536)):
@@ -86,7 +86,7 @@ async def test_all_at_once_without_waiting(authority: Authority, settings: dict[
     ],
 )
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion.TLSv1:DeprecationWarning")
-async def test_versions(
+async def test_only_permitted_tls_versions_are_negotiated(
     authority: Authority, settings: dict[str, Any], lowest: ssl.TLSVersion, highest: ssl.TLSVersion,
     gets_in: bool, caplog: pytest.LogCaptureFixture,
 ) -> None:  # fmt: skip
@@ -113,10 +113,10 @@ async def test_a_handshake_without_connect_is_closed(authority: Authority, setti
         await within(doorman.ends.get())
 
 
-async def test_who_does_not_read_is_slow_and_its_end_is_not_waited_for(
+async def test_a_client_that_does_not_read_is_marked_slow_and_can_be_closed(
     authority: Authority, settings: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Back-pressure reaches through TLS; and who takes nothing any more is closed all the same."""
+    """Back-pressure works through TLS, and a full socket does not prevent closing."""
     monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.2)
     async with (
         open_listeners(**settings) as (doorman, listeners),
@@ -131,10 +131,10 @@ async def test_who_does_not_read_is_slow_and_its_end_is_not_waited_for(
         client.writer.transport.abort()
 
 
-async def test_a_client_that_goes_on_after_our_farewell(
+async def test_data_after_the_servers_close_is_ignored(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
-    """What it sends is not heard any more, and breaks nothing."""
+    """The data is discarded without an error."""
     async with open_listeners(**settings) as (doorman, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             await client.enter()
@@ -147,7 +147,9 @@ async def test_a_client_that_goes_on_after_our_farewell(
         assert doorman.ends.qsize() == 1
 
 
-async def test_a_foreign_client(authority: Authority, settings: dict[str, Any]) -> None:
+async def test_paho_connects_with_a_client_certificate(
+    authority: Authority, settings: dict[str, Any]
+) -> None:
     """Paho, with a certificate of its own, by TLS and by WebSocket over TLS."""
     device = authority.issue("device")
     demands = {
@@ -177,7 +179,7 @@ async def test_a_foreign_client(authority: Authority, settings: dict[str, Any]) 
 
 
 async def test_websocket_over_tls(authority: Authority, settings: dict[str, Any]) -> None:
-    """With the certificate of the TLS listener, and of large messages in both directions."""
+    """Uses the TLS listener's certificate, and large messages in both directions."""
     secure = settings | {"tls_enabled": False, "wss_enabled": True}
     async with open_listeners(**secure) as (doorman, listeners):
         assert listeners.tls is None
@@ -199,7 +201,9 @@ async def test_websocket_over_tls(authority: Authority, settings: dict[str, Any]
         await within(doorman.ends.get())
 
 
-async def test_listening_tells_all(settings: dict[str, Any]) -> None:
+async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
+    settings: dict[str, Any],
+) -> None:
     every = settings | {"tcp_enabled": True, "ws_enabled": True, "wss_enabled": True}
     config = GatewayConfig(node="gw1", kafka="none", port=0, tls_port=0, ws_port=0, wss_port=0, **every)
     doorman = Doorman(ServerLimits())
@@ -222,7 +226,7 @@ async def test_listening_tells_all(settings: dict[str, Any]) -> None:
     listeners.close()
 
 
-def test_a_listener_without_certificate_says_so() -> None:
+def test_a_missing_certificate_is_reported() -> None:
     for enabled, words in (
         ("tls_enabled", "LISTENER_SSL_PEM_CERT"),
         ("wss_enabled", "LISTENER_WSS_PEM_CERT"),

@@ -1,4 +1,4 @@
-"""Clients of listeners with TLS: Python's own, as packets, and what is no proper client."""
+"""Packet-level and misbehaving clients for TLS listeners."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def connect_packet(client_id: str) -> bytes:
 
 
 def client_context(authority: Authority, own: Issued | None = None) -> ssl.SSLContext:
-    """That of a client who trusts the authority, with a certificate of its own or without."""
+    """A client context that trusts the authority, optionally with a client certificate."""
     context = ssl.create_default_context(cafile=str(authority.root))
     if own is not None:
         context.load_cert_chain(own.certificate, own.key)
@@ -33,7 +33,7 @@ def client_context(authority: Authority, own: Issued | None = None) -> ssl.SSLCo
 
 
 def client_hello() -> bytes:
-    """The first thing that a client says."""
+    """A TLS ClientHello."""
     outgoing = ssl.MemoryBIO()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     hello = context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="localhost")
@@ -46,26 +46,26 @@ def client_hello() -> bytes:
 
 @dataclass
 class TlsClient:
-    """A client, let in or not."""
+    """A packet-level client."""
 
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
 
     async def enter(self, client_id: str = "c") -> None:
-        """Be let in."""
+        """Connect and expect acceptance."""
         self.writer.write(connect_packet(client_id))
         head = await within(self.reader.readexactly(2))
         assert head[0] == 0x20
         assert (await within(self.reader.readexactly(head[1])))[1] == 0
 
     async def ping(self) -> None:
-        """See that the connection is there."""
+        """Check that the connection is alive."""
         self.writer.write(PINGREQ)
         assert await within(self.reader.readexactly(2)) == PINGRESP
 
     @property
     def server_certificate(self) -> bytes | None:
-        """What the server has shown."""
+        """The server's certificate."""
         found: ssl.SSLObject = self.writer.get_extra_info("ssl_object")
         return found.getpeercert(binary_form=True)
 
@@ -88,7 +88,7 @@ async def tls_client(
 
 
 async def heard(reader: asyncio.StreamReader) -> bytes:
-    """What comes until the other side has closed; it resets where it had not read all."""
+    """Read until the peer closes, or resets because of unread data."""
     came = b""
     try:
         while chunk := await within(reader.read(65_536)):
@@ -99,5 +99,5 @@ async def heard(reader: asyncio.StreamReader) -> bytes:
 
 
 def descriptors() -> int:
-    """How many the process has open."""
+    """The number of open file descriptors."""
     return len(list(Path("/dev/fd").iterdir()))

@@ -24,7 +24,7 @@ class Walk:
         self.chance = chance
         self.order = order()
         self.published: list[bool] = []
-        """By place, whether it is to be retained."""
+        """The RETAIN flag of each offset."""
         self.routed = 0
         self.retained = -1
         self.came: list[tuple[str, int]] = []
@@ -53,7 +53,7 @@ class Walk:
         self.order.delivered(0, place)
 
     def probe(self) -> None:
-        """An answer of the router: it stands behind what has been routed."""
+        """A probe response, which follows everything routed so far."""
         self.order.reached(0, self.routed)
 
     def subscribe(self) -> None:
@@ -103,9 +103,7 @@ class Walk:
     ),
     st.randoms(),
 )
-def test_a_subscriber_sees_places_ascend_and_no_live_message_is_lost(
-    steps: list[str], chance: random.Random
-) -> None:
+def test_offsets_ascend_and_no_live_message_is_lost(steps: list[str], chance: random.Random) -> None:
     walk = Walk(chance)
     for step in steps:
         getattr(walk, step)()
@@ -120,7 +118,7 @@ def test_a_subscriber_sees_places_ascend_and_no_live_message_is_lost(
     assert not walk.order._asking
 
 
-def test_what_was_read_again_comes_again_behind_the_live_one() -> None:  # M17
+def test_a_resubscribe_copy_follows_its_live_message() -> None:  # M17
     here = order()
     since = here.now()
     assert here.decide(Kind.AGAIN, "c", since, FILTER, TOPIC, 0, 5) is Decision.WAIT
@@ -135,7 +133,7 @@ def test_what_was_read_again_comes_again_behind_the_live_one() -> None:  # M17
     assert here.decide(Kind.AGAIN, "c", since, FILTER, TOPIC, 0, 5) is Decision.SKIP
 
 
-def test_a_subscription_that_was_there_gets_what_is_retained_though_what_is_not_came_since() -> None:
+def test_only_a_newer_retained_message_suppresses_a_resubscribe_copy() -> None:
     here = order()
     here.admit(0, 5, FILTER, TOPIC, True, {"c": None})
     here.admit(0, 6, FILTER, TOPIC, False, {"c": None})
@@ -147,7 +145,7 @@ def test_a_subscription_that_was_there_gets_what_is_retained_though_what_is_not_
     )  # 8 is retained, or soon will be
 
 
-def test_what_may_have_been_missed_comes_when_the_downlink_has_passed_without_it() -> None:
+def test_a_missed_message_is_sent_once_the_downlink_has_passed_it() -> None:
     here = order()
     since = here.now()
     passed: list[int] = []
@@ -162,14 +160,14 @@ def test_what_may_have_been_missed_comes_when_the_downlink_has_passed_without_it
     assert here.decide(Kind.MISSED, "c", since, FILTER, TOPIC, 0, 5) is Decision.SKIP
 
 
-def test_what_came_before_a_subscription_was_not_for_it() -> None:
+def test_messages_before_a_subscription_do_not_count_as_delivered() -> None:
     here = order()
     here.admit(0, 9, FILTER, TOPIC, True, {"other": None})
     since = here.now()
     assert here.decide(Kind.NEW, "c", since, FILTER, TOPIC, 0, 5) is Decision.SEND
 
 
-def test_only_the_one_filter_of_the_one_subscriber_is_held_against_a_copy() -> None:
+def test_a_copy_suppresses_live_messages_only_for_its_subscription() -> None:
     here = order()
     here.sent("c", FILTER, TOPIC, 0, 5)
     assert here.admit(0, 5, FILTER, TOPIC, True, {"c": 1, "d": 2}) == {"d": 2}
@@ -178,7 +176,7 @@ def test_only_the_one_filter_of_the_one_subscriber_is_held_against_a_copy() -> N
     assert here.admit(0, 5, FILTER, "u", True, {"c": 1}) == {"c": 1}
 
 
-def test_what_a_copy_is_held_against_need_not_be_waited_for() -> None:
+def test_a_copy_already_sent_need_not_wait_for_the_downlink() -> None:
     here = order()
     here.sent("c", FILTER, TOPIC, 0, 5)
     assert here.decide(Kind.AGAIN, "c", here.now(), FILTER, TOPIC, 0, 5) is Decision.SEND
@@ -186,7 +184,7 @@ def test_what_a_copy_is_held_against_need_not_be_waited_for() -> None:
     assert here.decide(Kind.AGAIN, "c", here.now(), FILTER, TOPIC, 0, 6) is Decision.WAIT
 
 
-def test_what_is_remembered_is_bounded() -> None:
+def test_ordering_state_is_bounded() -> None:
     here = order()
     for number in range(order_module._REMEMBERED + 100):
         here.admit(0, number, FILTER, f"t/{number}", True, {})
