@@ -138,7 +138,7 @@ async def test_cached_rules_and_blocks_apply_during_a_database_outage(
         raise DatabaseUnavailableError("sqlite://", "it is away")
 
     with monkeypatch.context() as inside:
-        inside.setattr(Database, "asking", away)
+        inside.setattr(Database, "read_connection", away)
         await look(house)
         assert house.state(good) is State.CONNECTED
         assert good.permissions is not None
