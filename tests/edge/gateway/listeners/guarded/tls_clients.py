@@ -99,5 +99,5 @@ async def heard(reader: asyncio.StreamReader) -> bytes:
 
 
 def descriptors() -> int:
-    """The number of open file descriptors."""
-    return len(list(Path("/dev/fd").iterdir()))
+    """The number of open sockets and files. A reconnecting Kafka client of an earlier test opens and closes pipes."""
+    return sum(path.is_socket() or path.is_file() for path in Path("/dev/fd").iterdir())
