@@ -75,7 +75,7 @@ class SpoolDatabase:
                 found.append(batch := Batch(first, last, stream, booted_at_ms, data))
                 if not isinstance(data, bytes) or zlib.crc32(data) != checksum:
                     raise SpoolError(
-                        f"{batch.length} messages in the spool {self.path} are damaged. Check the disk. To continue "  # noqa: S608 - advice, not a query
+                        f"{batch.length} messages in the spool {self.path} are damaged. Check the disk. To continue "  # noqa: S608 - advice, not a query  # nosec B608
                         f"without them, run `DELETE FROM batches WHERE last = {batch.last}` on the file with sqlite3."
                     )
                 if (size := size - len(data)) <= 0:
