@@ -4,10 +4,11 @@ import socket
 
 import pytest
 
-from edge.mqtt.packets import Connect, Disconnect, Publish, PubRel, Subscribe, Subscription, Will
+from edge.mqtt.packets import ConnAck, Connect, Disconnect, Publish, PubRel, Subscribe, Subscription, Will
 from edge.mqtt.writing import write_packet
 from tests.live.device import device
 from tests.live.peers import V3_1_1
+from tests.live.raw import raw_connection
 
 pytestmark = pytest.mark.live
 
@@ -32,6 +33,15 @@ async def test_publishes_before_a_close_arrive(connect, gw1, gw2, topic, client_
     assert await subscriber.payloads(9) == ["2", "1", "0"] * 3
     send_and_close(gw1, hello, *publishes)
     assert await subscriber.payloads(4) == ["2", "1", "0", "will"]
+
+
+async def test_a_lone_connect_before_a_close_creates_the_session(gw1, gw2, client_id):
+    async with raw_connection(gw1) as first:
+        first.send(Connect(client_id, clean_start=False))
+        first.writer.write_eof()
+        assert await first.until_end() == encode(ConnAck(session_present=False))
+    async with raw_connection(gw2, 4, client_id, clean_start=False) as second:
+        assert second.connack == encode(ConnAck(session_present=True))
 
 
 async def test_a_retained_message_precedes_what_the_subscriber_publishes_next(gw1, topic, client_id):

@@ -66,8 +66,7 @@ class Clients:
         if isinstance(handle, ReasonCode):
             self._refuse(connection, handle)
             return
-        if handle.clean_start:  # It discards the stored session, even if the client closes before CONNACK.
-            connection.core.keep_connect()
+        connection.core.keep_connect()  # It changes the session, even if the client closes before CONNACK (I15).
         if older := self._registry.queue(handle.client_id):
             self._take_over(older[-1])
         self._registry.add(connection, handle)

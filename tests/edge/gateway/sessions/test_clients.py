@@ -278,10 +278,20 @@ async def test_a_takeover_waits_for_the_older_connections_pending_writes() -> No
     assert house.state(newest) is State.CONNECTED
 
 
-async def test_a_client_that_leaves_before_the_grant_is_reported() -> None:
+@pytest.mark.parametrize("clean_start", [False, True])
+async def test_a_connect_takes_effect_if_the_client_closes_before_the_grant(clean_start):
     house = House()
-    connection = house.connect(clean_start=False)
-    connection.eof_received()
+    house.connect(clean_start=clean_start, properties=lasting(60)).eof_received()
+    assert house.words() == ["ConnectRequested"]
+    house.grant()
+    assert house.words() == ["ConnectRequested", "ConnectionEnded"]
+    assert house.said[-1].expiry == 60  # None would withdraw the CONNECT
+    assert len(house.registry) == 0
+
+
+async def test_a_client_that_is_rejected_before_the_grant_is_reported() -> None:
+    house = House()
+    house.connect(clean_start=False).refuse(ReasonCode.SERVER_UNAVAILABLE)
     assert house.words() == ["ConnectRequested", "ConnectionEnded"]
     house.grant()  # it comes too late
     assert len(house.registry) == 0
@@ -307,7 +317,7 @@ async def test_an_end_reports_sent_offsets_only_after_deliveries(
     connection = house.connect(clean_start=False, properties=lasting(60))
     if granted is not None:
         house.grant(session_present=True, **granted)
-    connection.eof_received()
+    connection.disconnect(ReasonCode.SERVER_BUSY)
     ended = house.said[-1]
     assert isinstance(ended, ConnectionEnded)
     assert (ended.sent, ended.is_unfed) == told
