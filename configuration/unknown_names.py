@@ -20,6 +20,14 @@ _NEAR_FOREIGN = 0.9
 """The same for a variable without one of our prefixes, which probably belongs to another program."""
 _SECURITY_WORD = re.compile(r"AUTH(N|Z|ENTIC\w*|ORI[SZ]\w*)?|SSL|SASL|ACL|JWT|SCRAM|X509|ANONYMOUS|SECURITY")
 _SUBJECTS = ("KAFKA", "SSL", "JWT", "HTTP", "SCRAM", "X509")
+_PROVIDERS = "SLUICEMQ_AUTH_PROVIDERS"
+_MOSQUITTO_KEYS = {
+    _PROVIDERS: "password_file",
+    "SLUICEMQ_SSL_CLIENT_AUTH": "require_certificate",
+    "SLUICEMQ_SSL_CLIENT_CA": "cafile",
+    "LISTENER_SSL_PEM_CERT": "certfile",
+    "LISTENER_SSL_PEM_KEY": "keyfile",
+}
 _KEYS = {setting.key for setting in SETTINGS.values()}
 _FLAG_TABLES = (*COMMAND_TABLES, *JOB_TABLES)
 _TABLES = {section.table for section in SECTIONS}.union(_FLAG_TABLES)
@@ -74,6 +82,9 @@ def _check_variable(name: str) -> UnknownName | None:
     if is_own or prefix in _TBMQ_PREFIXES or name.startswith("SECURITY_MQTT_"):
         # Without the prefix, which would make all names look alike.
         return _judge(name, "the environment", [rest], _variables(), is_own or prefix == "SECURITY")
+    # Other programs use many of our names without the prefix, but this one decides whether the broker is open.
+    if _is_nearly(name, _stem(_PROVIDERS)) and _PROVIDERS not in environment():
+        return UnknownName(name, "the environment", _PROVIDERS, is_fatal=True)
     near = [one for one in _variables() if _is_nearly(name, one.name)]
     best = max(near, key=lambda one: _similarity(name, one.name), default=None)
     return UnknownName(name, "the environment", best.name, best.security) if best else None
@@ -140,7 +151,13 @@ def _keys() -> list[_Candidate]:
         _Candidate(
             one.key if "." in one.key else f"{one.key} (above the first table)",
             one.security,
-            (name, _stem(name), one.key.removeprefix("gateway."), one.key.split(".", 1)[-1]),
+            (
+                name,
+                _stem(name),
+                one.key.removeprefix("gateway."),
+                one.key.split(".", 1)[-1],
+                _MOSQUITTO_KEYS.get(name, name),
+            ),
         )
         for name, one in SETTINGS.items()
     ]

@@ -40,6 +40,7 @@ _MAX_CACHED_TOPICS = 1_024  # topics per client, while the shared budget lasts
 _SHARED_CACHE_BUDGET = 65_536  # additional topics across all clients: about 20 MiB
 _MAX_CACHED_LENGTH = 256  # characters
 _MQTT_WILDCARD = re.compile(r"(?:^|/)(?:#$|\+(?:/|$))")
+_FOREIGN_WILDCARD = re.compile(r"\*|\[\^")  # of a glob or a regular expression
 
 
 class Action(StrEnum):
@@ -94,8 +95,16 @@ def _check_rule(rule: str) -> None:
 
 
 def syntax_warnings(rules: Rules) -> list[str]:
-    """One line for each RE2 pattern that was probably meant as an MQTT filter."""
-    return [_syntax_hint(text) for marker, text in _all(rules) if not marker and _MQTT_WILDCARD.search(text)]
+    """One line for each RE2 pattern that was probably meant as an MQTT filter, and the reverse."""
+    return [
+        _filter_hint(text) if marker else _syntax_hint(text)
+        for marker, text in _all(rules)
+        if (_FOREIGN_WILDCARD if marker else _MQTT_WILDCARD).search(text)
+    ]
+
+
+def _filter_hint(filter: str) -> str:
+    return f"{filter!r} is read as an MQTT filter, whose only wildcards are + and #: the rest must match literally"
 
 
 def _syntax_hint(pattern: str) -> str:

@@ -9,7 +9,8 @@ _UNSAFE = re.compile(
     r"""\A[-=+@'"\s\uff0b\uff0d\uff1d\uff20]  # starts a formula, also in full width or after trimming
       | \s\Z
       | ;                                     # separates rules, and cells in many locales
-      | \A(?:0\d+|\d{12,}|\d+[eE]\d+)\Z       # serial numbers lose digits when read as numbers
+      | \A(?:0\d+|\d{12,})\Z                  # serial numbers lose digits when read as numbers
+      | \A\d+[.,:/eE+-][\d.,:/eE+-]*\Z        # decimals, dates and times are reformatted
     """,
     re.VERBOSE,
 )
