@@ -30,6 +30,7 @@ ROUTES = "routes"
 
 ID = "id"
 FILTER = "filter"
+MEMBER = "member"
 
 PROBE = "probe"
 FENCE = "fence"

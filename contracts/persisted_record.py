@@ -36,7 +36,7 @@ class EventKind(StrEnum):
     """A clean start or the end of the session: discards the client's messages before this event."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Message:
     """A message for one persistent client and one matching filter."""
 

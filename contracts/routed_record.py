@@ -37,7 +37,7 @@ def partition_at_source(source_partition: int) -> int:
     return source_partition % RULE_STRIDE
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Route:
     """A routed record's source position and matching filter."""
 
@@ -79,4 +79,5 @@ def decode_route(headers: Sequence[tuple[str, bytes | None]] | None) -> Route:
     if len(last) < 3 or (last[0][0], last[1][0], last[2][0]) != ROUTED_HEADERS:
         raise RecordError(f"a routed record ends with the headers {', '.join(ROUTED_HEADERS)}")
     (_, topic), (_, id), (_, filter) = last
-    return Route(*decode_id(id), h.text(TOPIC, topic), h.text(h.FILTER, filter))
+    partition, offset = decode_id(id)
+    return Route(partition, offset, h.text(TOPIC, topic), h.text(h.FILTER, filter))

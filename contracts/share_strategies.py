@@ -32,7 +32,7 @@ class StrategyName(StrEnum):
     """A member on the publisher's gateway if there is one, otherwise any member."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen, which would triple the cost of creating one
 class Origin:
     """The attributes of a message that a strategy may use."""
 

@@ -23,7 +23,7 @@ from contracts.topics import SHARE_PREFIX
 
 SOURCES = 1_000_000
 """The first source partition of dispatchers; above any real partition number."""
-MEMBER = "member"
+MEMBER = h.MEMBER
 """Header in `tbmq.msg.downlink.shared.<node>`: the recipient's client id."""
 _SEPARATOR = "\0"
 _MOST_DIGITS = 20

@@ -31,7 +31,7 @@ Nodes = Collection[str] | None
 """The reachable nodes; None if unknown."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SharedMessage:
     """A message for one member of a group."""
 
@@ -44,7 +44,7 @@ class SharedMessage:
     """The strategy's input; unknown for parked messages, which need none."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Deliver:
     """To a member: into its session, or to its gateway."""
 

@@ -6,6 +6,7 @@ per receiver.
 
 import math
 from dataclasses import replace
+from functools import lru_cache
 
 from contracts.errors import TopicError
 from contracts.topics import validate_topic
@@ -19,6 +20,20 @@ FrameKey = tuple[int, tuple[int, ...], int | None]
 
 V5_FLAG = 8
 """The bit of the flags that asks for the MQTT 5.0 form; both versions of MQTT 3 share the other."""
+
+_FIRST_BYTES = [bytes((PacketType.PUBLISH << 4 | flags,)) for flags in range(8)]
+_CACHED_TOPICS, _LONGEST_CACHED = 4_096, 128  # topics and their characters: a few MB at most
+
+
+def _encode_topic(topic: str) -> bytes:
+    try:
+        validate_topic(topic)
+    except TopicError as error:
+        raise LocalProtocolError(str(error)) from None
+    return encode_string(topic)
+
+
+_cached_topic = lru_cache(_CACHED_TOPICS)(_encode_topic)
 
 
 class OutgoingMessage:
@@ -107,16 +122,14 @@ class OutgoingMessage:
         *,
         with_topic: bool = True,
     ) -> tuple[bytes, bytes]:
-        try:
-            validate_topic(self.topic)
-        except TopicError as error:
-            raise LocalProtocolError(str(error)) from None
-        topic = encode_string(self.topic) if with_topic else b"\0\0"
+        topic = (_cached_topic if len(self.topic) <= _LONGEST_CACHED else _encode_topic)(self.topic)
+        if not with_topic:
+            topic = b"\0\0"
         tail = self.payload
         if flags & V5_FLAG:
             tail = self._encode_properties(subscription_ids, remaining, alias) + tail
         length = len(topic) + len(tail) + (2 if flags & 6 else 0)
-        return bytes((PacketType.PUBLISH << 4 | flags & 7,)) + encode_variable(length) + topic, tail
+        return _FIRST_BYTES[flags & 7] + encode_variable(length) + topic, tail
 
     def _encode_properties(
         self, subscription_ids: tuple[int, ...], remaining: int | None, alias: int

@@ -121,6 +121,8 @@ def encode_variable(value: int) -> bytes:
     """A Variable Byte Integer, 0 to 268,435,455."""
     if 0 <= value < 0x80:
         return bytes((value,))
+    if 0x80 <= value < 0x4000:
+        return bytes((value & 0x7F | 0x80, value >> 7))
     if not 0 <= value <= MAXIMUM_REMAINING_LENGTH:
         raise LocalProtocolError(f"{value} is outside of a variable byte integer's range")
     encoded = bytearray()

@@ -110,6 +110,14 @@ def test_publish_refuses_a_bad_header(header: tuple[str, bytes]) -> None:
         publish_record.decode(b"t", b"", [header])
 
 
+@pytest.mark.parametrize("flags", [(b"4", b"1", b"1"), (b"05", b"02", b"2"), (b"3", b"0", None)])
+def test_the_order_of_a_publishs_headers_does_not_matter(flags):
+    headers = [("client-id", b"c"), ("node", None), *zip(("protocol", "qos", "retain"), flags, strict=True)]
+    record = publish_record.decode(b"t", b"x", headers)
+    assert record == publish_record.decode(b"t", b"x", headers[::-1])
+    assert record == PublishRecord("t", b"x", "c", "", int(flags[1]), flags[2] == b"1", int(flags[0]))
+
+
 def test_publish_rejects_a_key_that_is_not_text() -> None:
     with pytest.raises(RecordError, match="key"):
         publish_record.decode(b"\xff", b"", [])

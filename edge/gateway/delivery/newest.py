@@ -47,14 +47,17 @@ class Newest:
         """
         if is_copy(message.source_partition):
             return self._is_copy_behind(message, filters[message.filter])
-        sent = [self._entry(filter, message.topic, message.source_partition) for filter in filters]
-        if all(message.source_offset <= one.floor for one in sent):
-            return True
-        for one in sent:
-            one.live = max(one.live, message.source_offset)
-            if retain:
-                one.retained = max(one.retained, message.source_offset)
-        return False
+        offset, is_behind, sent = message.source_offset, True, []
+        for filter in filters:
+            one = self._entry(filter, message.topic, message.source_partition)
+            is_behind &= offset <= one.floor
+            sent.append(one)
+        if not is_behind:
+            for one in sent:
+                one.live = max(one.live, offset)
+                if retain:
+                    one.retained = max(one.retained, offset)
+        return is_behind
 
     def _is_copy_behind(self, message: Message, subscription: Subscription) -> bool:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)

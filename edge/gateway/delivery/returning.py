@@ -10,7 +10,7 @@ from edge.gateway.connections.connection import Connection
 from telemetry.counters import Counters
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SharedRecord:
     """A record of the shared downlink; the tag of its delivery."""
 

@@ -127,8 +127,11 @@ class LocalSubscriptions(Generic[Subscriber]):
             filter: That of the routed record. A shared filter counts alone; any other stands for all that match.
         """
         filters = (filter,) if topic is None or is_group(filter) else self.matching(topic)
-        holders = ((one, self.holders(one)) for one in filters)
-        return {filter: held[subscriber] for filter, held in holders if subscriber in held}
+        found = {}
+        for one in filters:
+            if (subscription := self.holders(one).get(subscriber)) is not None:
+                found[one] = subscription
+        return found
 
     def _index(self, filter: str, change: int) -> None:
         """Count an added or removed filter."""

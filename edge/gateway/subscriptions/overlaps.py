@@ -15,6 +15,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 Subscriber = TypeVar("Subscriber")
 
 _SERVED = ()
+_MERGED = [[Subscription(qos, retain_as_published=flag) for flag in (False, True)] for qos in range(3)]
 
 
 class Together(NamedTuple):
@@ -50,7 +51,7 @@ def together(
             identifiers.append(one.subscription_id)
     if qos < 0:
         return None
-    return Together(Subscription(qos, retain_as_published=as_published), tuple(identifiers))
+    return Together(_MERGED[qos][as_published], tuple(identifiers))
 
 
 class Overlaps(Generic[Subscriber]):

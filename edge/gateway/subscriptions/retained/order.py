@@ -13,9 +13,10 @@ from __future__ import annotations
 import heapq
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
-from typing import Generic, NamedTuple, TypeVar
+from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
 Subscriber = TypeVar("Subscriber")
@@ -46,7 +47,8 @@ class Decision(Enum):
     """Decide again after `when_decided`."""
 
 
-class _Live(NamedTuple):
+@dataclass(slots=True)
+class _Live:
     partition: int
     offset: int
     tick: int
