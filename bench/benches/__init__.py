@@ -12,6 +12,7 @@ from bench.benches.authentication import measure_authentication
 from bench.benches.authorization import measure_authorization
 from bench.benches.backlog import measure_backlog
 from bench.benches.connections import measure_connections
+from bench.benches.delivered import measure_delivered
 from bench.benches.edge_start import measure_edge_start
 from bench.benches.fanout import measure_fanout
 from bench.benches.filters import measure_filters
@@ -37,6 +38,7 @@ from bench.environment import Environment
 from bench.figures import Result
 
 BENCHES: dict[str, Callable[[Environment], Result]] = {
+    "delivered": measure_delivered,
     # Those that need an idle stack run before those that leave a backlog.
     "latency": measure_latency,
     "persistent": measure_persistent,

@@ -1,0 +1,244 @@
+"""Publishers that each have their own topic, and the subscribers of those topics. Only delivered messages count."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import struct
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, field
+from typing import TypeVar, cast
+
+from bench.load.client import DISCONNECT_BYTES, connect_bytes, forget_session, publish_bytes, subscribe_bytes
+from bench.load.connections import allow_files
+from bench.load.process import Measured, main
+from bench.processes import tree_cpu_seconds
+from bench.statistics import percentile
+from edge.mqtt.framing import Framer
+from edge.mqtt.protocol import MAXIMUM_PACKET_ID, PacketType
+
+APPLICATION_PREFIX = "app"
+"""The broker must treat client ids with this prefix as APPLICATIONs."""
+
+_STAMP = struct.Struct(">Id")  # the publisher's number and the time of sending
+_TICK = 0.002  # seconds between rounds of writes
+_DRAIN_SECONDS = 30.0
+_CONNECTING = 200  # clients at a time
+_SHARE_MEMBERS = 4
+_ANSWERS = {PacketType.PUBREC: b"\x62\x02", PacketType.PUBREL: b"\x70\x02"}
+_PUBLISH_ANSWERS = {1: b"\x40\x02", 2: b"\x50\x02"}
+
+Item = TypeVar("Item")
+
+
+@dataclass(frozen=True)
+class DeliveriesLoad:
+    """The generator's arguments."""
+
+    host: str
+    publish_port: int
+    subscribe_port: int
+    pattern: str = "clean"
+    """`clean` or `persistent`: a subscriber for each publisher. `shared`: one group. `fan-in`: one APPLICATION."""
+    publishers: int = 50
+    window: int = 50
+    """The messages of one publisher that may be undelivered or unacknowledged."""
+    rate: int = 0
+    """Messages a second in total, whatever arrives. 0 keeps the windows full instead."""
+    qos: int = 1
+    payload: int = 128
+    warm_up: float = 3.0
+    seconds: float = 12.0
+    processes: dict[str, int] = field(default_factory=dict)
+    """Whose CPU seconds to measure, each with its descendants."""
+
+
+class Client(asyncio.Protocol):
+    """An MQTT 3.1.1 client that completes the QoS flows of both directions."""
+
+    def __init__(self) -> None:
+        self.on_message: Callable[[bytes], None] = lambda _payload: None
+        self.on_completed: Callable[[], None] = lambda: None
+        """Called for each PUBACK and PUBCOMP."""
+        self._framer = Framer(1 << 20)
+        self._replies: asyncio.Queue[bytes] = asyncio.Queue()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Keep the transport."""
+        self.transport = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        """Handle the complete packets, and answer them in one write."""
+        self._framer.feed(data)
+        answers = []
+        while frame := self._framer.next_frame():
+            first, body = frame
+            kind = first >> 4
+            if kind == PacketType.PUBLISH:
+                at = 2 + (body[0] << 8 | body[1])
+                answers.append(_PUBLISH_ANSWERS[first >> 1 & 3] + body[at : at + 2])
+                self.on_message(body[at + 2 :])
+            elif kind in (PacketType.PUBACK, PacketType.PUBCOMP):
+                self.on_completed()
+            elif kind in _ANSWERS:
+                answers.append(_ANSWERS[PacketType(kind)] + body)
+            else:
+                self._replies.put_nowait(body)
+        if answers:
+            self.transport.write(b"".join(answers))
+
+    async def request(self, packet: bytes, granted: int) -> None:
+        """Send CONNECT or SUBSCRIBE; raises `ConnectionRefusedError` unless the answer ends with `granted`."""
+        self.transport.write(packet)
+        reply = await asyncio.wait_for(self._replies.get(), 60)
+        if reply[-1] != granted:
+            raise ConnectionRefusedError(f"the broker answered with {reply.hex()}")
+
+    def close(self) -> None:
+        """Send DISCONNECT and close."""
+        self.transport.write(DISCONNECT_BYTES)
+        self.transport.close()
+
+
+class Publisher:
+    """One publisher's counts and packets."""
+
+    def __init__(self, client: Client, number: int, topic: str, load: DeliveriesLoad) -> None:
+        self.client, self._number = client, number
+        self.sent = self.delivered = self.completed = 0
+        self._head = publish_bytes(topic, bytes(load.payload), load.qos, 1)[: -load.payload - 2]
+        self._padding = bytes(load.payload - _STAMP.size)
+
+    @property
+    def outstanding(self) -> int:
+        """The messages that are not yet both delivered and acknowledged."""
+        return self.sent - min(self.delivered, self.completed)
+
+    def send(self, count: int) -> None:
+        """Publish in one write."""
+        payload = _STAMP.pack(self._number, time.perf_counter()) + self._padding
+        ids = (number % MAXIMUM_PACKET_ID + 1 for number in range(self.sent, self.sent + count))
+        self.client.transport.write(b"".join(self._head + one.to_bytes(2) + payload for one in ids))
+        self.sent += count
+
+
+class Traffic:
+    """Drives the publishers, and records the deliveries."""
+
+    def __init__(self, publishers: list[Publisher], load: DeliveriesLoad) -> None:
+        self.publishers, self._load = publishers, load
+        self.latencies: list[float] = []
+        self._progressed = set(publishers)
+        for publisher in publishers:
+            publisher.client.on_completed = self._completion_of(publisher)
+
+    @property
+    def missing(self) -> int:
+        """Messages sent minus messages delivered."""
+        return sum(one.sent - one.delivered for one in self.publishers)
+
+    def delivered(self, payload: bytes) -> None:
+        """Count a message at a subscriber."""
+        number, sent_at = _STAMP.unpack_from(payload)
+        self.latencies.append(time.perf_counter() - sent_at)
+        publisher = self.publishers[number]
+        publisher.delivered += 1
+        self._progressed.add(publisher)
+
+    async def run(self, seconds: float) -> None:
+        """Publish for a while."""
+        began_at, sent = time.perf_counter(), 0
+        while (elapsed := time.perf_counter() - began_at) < seconds:
+            while sent < elapsed * self._load.rate:
+                self.publishers[sent % len(self.publishers)].send(1)
+                sent += 1
+            if not self._load.rate:
+                self.refill()
+            await asyncio.sleep(_TICK)
+
+    def refill(self) -> None:
+        """Fill every window that is at most half full."""
+        for publisher in self._progressed:
+            if 2 * (room := self._load.window - publisher.outstanding) >= self._load.window:
+                publisher.send(room)
+        self._progressed.clear()
+
+    def _completion_of(self, publisher: Publisher) -> Callable[[], None]:
+        def completed() -> None:
+            publisher.completed += 1
+            self._progressed.add(publisher)
+
+        return completed
+
+
+async def measure(load: DeliveriesLoad) -> Measured:
+    """Warm up, measure, wait for the last messages, and remove the sessions."""
+    allow_files(2 * load.publishers + 100)
+    name = f"e2e{os.getpid()}"
+    filters = _filters(load, name)
+    is_clean = load.pattern != "persistent"
+
+    async def connect(port: int, client_id: str, clean: bool) -> Client:
+        _, client = await asyncio.get_running_loop().create_connection(Client, load.host, port)
+        await client.request(connect_bytes(client_id, clean), 0)
+        return client
+
+    async def subscriber(client_id: str) -> Client:
+        client = await connect(load.subscribe_port, client_id, is_clean and load.pattern != "fan-in")
+        await client.request(subscribe_bytes(filters[client_id], load.qos), load.qos)
+        return client
+
+    async def publisher(number: int) -> Publisher:
+        client = await connect(load.publish_port, f"to{name}n{number}", is_clean)
+        return Publisher(client, number, f"{name}/{number}", load)
+
+    subscribers = await _gather(map(subscriber, filters))
+    traffic = Traffic(await _gather(map(publisher, range(load.publishers))), load)
+    for client in subscribers:
+        client.on_message = traffic.delivered
+    measured = await _observe(traffic, load)
+    for client in (*subscribers, *(one.client for one in traffic.publishers)):
+        client.close()
+    kept = [*filters, *(f"to{name}n{number}" for number in range(0 if is_clean else load.publishers))]
+    await _gather(forget_session(load.host, load.subscribe_port, client_id) for client_id in kept)
+    return measured
+
+
+def _filters(load: DeliveriesLoad, name: str) -> dict[str, str]:
+    """Each subscriber's filter, by client id."""
+    if load.pattern == "fan-in":
+        return {f"{APPLICATION_PREFIX}{name}": f"{name}/+"}
+    if load.pattern == "shared":
+        return {f"{name}n{number}": f"$share/g/{name}/+" for number in range(_SHARE_MEMBERS)}
+    return {f"{name}n{number}": f"{name}/{number}" for number in range(load.publishers)}
+
+
+async def _observe(traffic: Traffic, load: DeliveriesLoad) -> Measured:
+    await traffic.run(load.warm_up)
+    before = {name: tree_cpu_seconds(pid) for name, pid in load.processes.items()}
+    traffic.latencies.clear()
+    began_at = time.perf_counter()
+    await traffic.run(load.seconds)
+    messages, seconds = len(traffic.latencies), time.perf_counter() - began_at
+    cpu = {name: tree_cpu_seconds(pid) - before[name] for name, pid in load.processes.items()}
+    deadline = time.monotonic() + _DRAIN_SECONDS
+    while traffic.missing > 0 and time.monotonic() < deadline:  # noqa: ASYNC110 - outside the measurement
+        await asyncio.sleep(0.05)
+    latencies = {f"p{percent}": percentile(traffic.latencies, percent) for percent in (50, 99)}
+    return {"messages": messages, "seconds": seconds, "missing": traffic.missing, "cpu": cpu, **latencies}
+
+
+async def _gather(steps: Iterable[Awaitable[Item]]) -> list[Item]:
+    """The results in order; a burst of connects would overflow the broker's accept queue."""
+    slots = asyncio.Semaphore(_CONNECTING)
+
+    async def limited(step: Awaitable[Item]) -> Item:
+        async with slots:
+            return await step
+
+    return await asyncio.gather(*map(limited, steps))
+
+
+if __name__ == "__main__":
+    main(DeliveriesLoad, measure)
