@@ -17,7 +17,7 @@ from admin.stack.kafka import running_kafka
 from tests.conformance.gathering import ALL_TESTS
 from tests.roles import edge_count, placements_of
 from tests.sharing import GroupScheduling, ends_named_group, start_order
-from tests.suites import is_system_test
+from tests.suites import is_slow_test, is_system_test
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
 # --hypothesis-profile=explore asks for random ones.
@@ -109,6 +109,8 @@ def pytest_collection_modifyitems(config, items):
     config.stash[ALL_TESTS] = list(items)
     for item in filter(is_system_test, items):
         item.add_marker(pytest.mark.system)
+    for item in filter(is_slow_test, items):
+        item.add_marker(pytest.mark.slow)
     items.sort(key=start_order)
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from tests.sharing import GROUPS, group_of
-from tests.suites import SYSTEM_PATHS
+from tests.suites import SLOW_PATHS, SYSTEM_PATHS
 
 
 def test_every_path_exists(pytestconfig):
-    assert [path for path in (*GROUPS, *SYSTEM_PATHS) if not (pytestconfig.rootpath / path).exists()] == []
+    assert [
+        path for path in (*GROUPS, *SYSTEM_PATHS, *SLOW_PATHS) if not (pytestconfig.rootpath / path).exists()
+    ] == []
 
 
 def test_every_test_on_a_stack_is_in_a_named_group(request):
