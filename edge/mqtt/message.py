@@ -8,10 +8,7 @@ import math
 from dataclasses import replace
 from functools import lru_cache
 
-from contracts.errors import TopicError
-from contracts.topics import validate_topic
-from edge.mqtt.errors import LocalProtocolError
-from edge.mqtt.primitives import encode_string, encode_variable
+from edge.mqtt.primitives import encode_topic, encode_variable
 from edge.mqtt.properties import NO_PROPERTIES, Properties, encode_property_fields
 from edge.mqtt.protocol import PacketType
 
@@ -23,17 +20,7 @@ V5_FLAG = 8
 
 _FIRST_BYTES = [bytes((PacketType.PUBLISH << 4 | flags,)) for flags in range(8)]
 _CACHED_TOPICS, _LONGEST_CACHED = 4_096, 128  # topics and their characters: a few MB at most
-
-
-def _encode_topic(topic: str) -> bytes:
-    try:
-        validate_topic(topic)
-    except TopicError as error:
-        raise LocalProtocolError(str(error)) from None
-    return encode_string(topic)
-
-
-_cached_topic = lru_cache(_CACHED_TOPICS)(_encode_topic)
+_cached_topic = lru_cache(_CACHED_TOPICS)(encode_topic)
 
 
 class OutgoingMessage:
@@ -122,7 +109,7 @@ class OutgoingMessage:
         *,
         with_topic: bool = True,
     ) -> tuple[bytes, bytes]:
-        topic = (_cached_topic if len(self.topic) <= _LONGEST_CACHED else _encode_topic)(self.topic)
+        topic = (_cached_topic if len(self.topic) <= _LONGEST_CACHED else encode_topic)(self.topic)
         if not with_topic:
             topic = b"\0\0"
         tail = self.payload

@@ -4,6 +4,8 @@ Reading goes through a ``Cursor`` over the body of one packet; every fault is a 
 Writing goes through the ``encode_*`` functions; a value that does not fit is a ``LocalProtocolError``.
 """
 
+from contracts.errors import TopicError
+from contracts.topics import validate_topic
 from edge.mqtt.errors import LocalProtocolError, malformed
 from edge.mqtt.protocol import MAXIMUM_REMAINING_LENGTH
 
@@ -148,6 +150,15 @@ def encode_string(value: str) -> bytes:
         return encode_binary(value.encode("utf-8"))
     except UnicodeEncodeError:
         raise LocalProtocolError("a string must not contain surrogates") from None
+
+
+def encode_topic(topic: str) -> bytes:
+    """A topic name; raises ``LocalProtocolError`` if it is invalid."""
+    try:
+        validate_topic(topic)
+    except TopicError as error:
+        raise LocalProtocolError(str(error)) from None
+    return encode_string(topic)
 
 
 def encode_string_pair(value: tuple[str, str]) -> bytes:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from contracts.errors import TopicError
-from contracts.topics import validate_filter, validate_topic
+from contracts.topics import validate_filter
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.packets import (
     Auth,
@@ -33,6 +33,7 @@ from edge.mqtt.primitives import (
     encode_binary,
     encode_byte,
     encode_string,
+    encode_topic,
     encode_two_byte,
     encode_variable,
 )
@@ -67,14 +68,6 @@ def _packet_id(packet_id: int) -> bytes:
     return packet_id.to_bytes(2, "big")
 
 
-def _topic(topic: str) -> bytes:
-    try:
-        validate_topic(topic)
-    except TopicError as error:
-        raise LocalProtocolError(str(error)) from None
-    return encode_string(topic)
-
-
 def _filter(topic_filter: str) -> bytes:
     try:
         validate_filter(topic_filter)
@@ -104,7 +97,9 @@ def _write_connect(packet: Connect, version: ProtocolVersion) -> bytes:
 
 
 def _write_will(will: Will, version: ProtocolVersion) -> bytes:
-    return _properties(will.properties, WILL, version) + _topic(will.topic) + encode_binary(will.payload)
+    return (
+        _properties(will.properties, WILL, version) + encode_topic(will.topic) + encode_binary(will.payload)
+    )
 
 
 def _qos(qos: int) -> int:
@@ -140,7 +135,7 @@ def _publish_flags(packet: Publish) -> int:
 
 def _write_publish(packet: Publish, version: ProtocolVersion) -> bytes:
     has_alias = version is V5 and packet.properties.topic_alias is not None
-    topic = b"\0\0" if has_alias and not packet.topic else _topic(packet.topic)
+    topic = b"\0\0" if has_alias and not packet.topic else encode_topic(packet.topic)
     packet_id = _packet_id(packet.packet_id) if packet.qos else b""
     return topic + packet_id + _properties(packet.properties, PacketType.PUBLISH, version) + packet.payload
 
