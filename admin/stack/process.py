@@ -15,6 +15,8 @@ from admin.stack.reaper import Reaper
 SAFE_IMPORTS = {"PYTHONSAFEPATH": "1"}
 """Keeps the working directory and a script's own folder off `sys.path`, where a user's admin.py would be imported in
 place of our package. Unlike `python -P` it is inherited, so it reaches the Python processes that Spark starts."""
+_FEW_ARENAS = {"MALLOC_ARENA_MAX": "2"}
+"""By default glibc gives threads up to eight heaps per core, and each keeps its freed memory."""
 MAX_LOG_BYTES = 16 << 20
 """Size at which a log file is rotated to `.1`, to bound disk usage."""
 
@@ -46,7 +48,7 @@ class ChildProcess:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            env={**os.environ, **SAFE_IMPORTS, **(environment or {})},
+            env={**_FEW_ARENAS, **os.environ, **SAFE_IMPORTS, **(environment or {})},
             process_group=0,
         )
         reaper.watch(self.pid)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 from contextlib import closing
@@ -28,6 +29,12 @@ SECONDS_TO_TAKE_OVER = 5.0
 SECONDS_TO_START = 180.0
 """A start takes about 10 s, or several times that while all components start for the first time."""
 _SCRAPE_SECONDS = 2.0
+_JIT = (
+    "-XX:+UnlockDiagnosticVMOptions",
+    f"-XX:CompilerDirectivesFile={Path(__file__).with_name('router-jit.json')}",
+)
+"""Limits the C2 compiler to the code that runs per message. Optimizing Spark's planner too takes a third of a core for
+minutes, which Kafka and the gateways on the same machine need."""
 
 
 def router_names(count: int) -> list[str]:
@@ -78,6 +85,7 @@ def router_part(
     command += ["--kafka", kafka, "--checkpoint", str(data.checkpoint), "--trigger", "realtime"]
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
+    environment["SPARK_SUBMIT_OPTS"] += f" -Xms128m {shlex.join(_JIT)}"
     return Part(name, command, marks=(STARTED,), environment=environment, stop_timeout=20.0)
 
 
