@@ -1,4 +1,7 @@
-"""Appends clients' acknowledgements to `tbmq.msg.persisted`: one record per client, kind and event loop iteration."""
+"""Appends clients' acknowledgements to `tbmq.msg.persisted`, in one record per client and kind.
+
+They are written at once if something waits for one of them, as a QoS 2 exchange or a connection's end does.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,9 @@ from contracts.link.port import Link, Log, Result
 from contracts.persisted_record import EventKind
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
+
+LINGER_SECONDS = 0.05
+"""How long PUBACKs are collected, to save Kafka requests. If the node is killed, that much more is sent again."""
 
 _Batch = dict[Connection, list[tuple[int, Callable[[], None] | None]]]
 
@@ -24,35 +30,45 @@ class Acknowledgements:
         self._acked: _Batch = {}
         self._discarded: _Batch = {}
         self._is_due = False
+        self._timer: asyncio.TimerHandle | None = None
         self._pending = PendingRecords()
 
     def acked(self, connection: Connection, offset: int, durable: Callable[[], None] | None = None) -> None:
         """The client acknowledged a message. That stays true however late it is written."""
         self._acked.setdefault(connection, []).append((offset, durable))
-        self._flush_soon(connection)
+        self._pending.add(connection.client_id)
+        if durable is not None:
+            self._flush_soon()
+        elif self._timer is None:
+            self._timer = self._loop.call_later(LINGER_SECONDS, self._flush_soon)
 
     def discarded(self, connection: Connection, offset: int) -> None:
         """A message was dropped, which only the session's current connection may decide (I6)."""
         self._discarded.setdefault(connection, []).append((offset, None))
-        self._flush_soon(connection)
+        self._pending.add(connection.client_id)
+        self._flush_soon()
 
     def received(self, connection: Connection, offset: int, durable: Callable[[], None]) -> None:
         """PUBREC arrived; `durable` is called when PUBREL may be sent (I5)."""
         self._received.setdefault(connection, []).append((offset, durable))
-        self._flush_soon(connection)
+        self._pending.add(connection.client_id)
+        self._flush_soon()
 
     def when_settled(self, client_id: str, settled: Callable[[], None]) -> None:
         """Call back once none of a client's acknowledgements is pending, which may be now."""
+        if client_id in self._pending:
+            self._flush_soon()
         self._pending.when_none(client_id, settled)
 
-    def _flush_soon(self, connection: Connection) -> None:
-        self._pending.add(connection.client_id)
+    def _flush_soon(self) -> None:
         if not self._is_due:
             self._is_due = True
             self._loop.call_soon(self._flush)
 
     def _flush(self) -> None:
-        self._is_due = False
+        if self._timer is not None:
+            self._timer.cancel()
+        self._is_due, self._timer = False, None
         for log, kind, batch in (
             (Log.ACKNOWLEDGEMENTS, EventKind.RECEIVED, self._received),
             (Log.ACKNOWLEDGEMENTS, EventKind.ACKED, self._acked),

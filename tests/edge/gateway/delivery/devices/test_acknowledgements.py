@@ -1,0 +1,64 @@
+"""When a DEVICE's acknowledgements are written."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+import pytest
+
+from contracts.link.port import Result
+from edge.gateway.delivery.devices import acknowledgements
+from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
+from tests.edge.gateway.delivery.devices.client import PlayedConnection
+
+
+class RecordingLink:
+    def __init__(self):
+        self.records = asyncio.Queue()
+
+    def append(self, _log, key, value, _headers, done, **_):
+        self.records.put_nowait((key, json.loads(value)))
+        done(Result())
+
+    async def next(self):
+        return await asyncio.wait_for(self.records.get(), 10)
+
+
+@pytest.fixture
+def long_linger(monkeypatch):
+    monkeypatch.setattr(acknowledgements, "LINGER_SECONDS", 3_600)
+
+
+async def test_pubacks_are_written_after_the_linger():
+    link, connection = RecordingLink(), PlayedConnection()
+    log = Acknowledgements(link)
+    for offsets in ([1, 2, 3], [4, 5]):
+        for offset in offsets:
+            log.acked(connection, offset)
+            await asyncio.sleep(0)
+        records = [await link.next()]
+        while records[-1][1][-1] != offsets[-1]:  # a stalled test process may split them
+            records.append(await link.next())
+        assert [offset for _, some in records for offset in some] == offsets
+
+
+@pytest.mark.usefixtures("long_linger")
+async def test_the_end_of_a_connection_does_not_wait_for_the_linger():
+    link, connection, settled = RecordingLink(), PlayedConnection(), asyncio.Event()
+    log = Acknowledgements(link)
+    for offset in (1, 2):
+        log.acked(connection, offset)
+        await asyncio.sleep(0)
+    log.when_settled("c", settled.set)
+    assert await link.next() == (b"c", [1, 2])
+    assert settled.is_set()
+
+
+@pytest.mark.usefixtures("long_linger")
+@pytest.mark.parametrize("step", ["received", "acked"])
+async def test_a_qos_2_step_does_not_wait_for_the_linger(step):
+    link, durable = RecordingLink(), asyncio.Event()
+    getattr(Acknowledgements(link), step)(PlayedConnection(), 7, durable.set)
+    assert await link.next() == (b"c", [7])
+    assert durable.is_set()
