@@ -62,7 +62,13 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
             return None
         return Failure(f"rollovers keep failing: {chronicle.last_failure}")
 
-    return {"routing": routing, "targets": targets, "rollover": rollover}
+    def hooks() -> Failure | None:
+        error = supervisor.hooks.error if supervisor.hooks else None
+        return (
+            Failure(f"the edited hooks are rejected, and the previous ones apply: {error}") if error else None
+        )
+
+    return {"routing": routing, "targets": targets, "rollover": rollover, "hooks": hooks}
 
 
 def _standby_failure(supervisor: Supervisor) -> Failure | None:

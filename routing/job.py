@@ -33,7 +33,9 @@ from routing.connection_options import connection_options
 from routing.election import Election
 from routing.errors import HooksError, RoutingError
 from routing.heartbeats import Heartbeats
+from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.hooks import Hooks
+from routing.hooks.reloading import HooksFile
 from routing.jvm import JVM_ERRORS, Jvm
 from routing.observed import observed
 from routing.pipeline import route
@@ -132,7 +134,10 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
         "tables, or pause for up to a second",
     )
     parser.add_argument(
-        "--hooks", type=Path, metavar="FILE", help="a TOML file of transformations and rules (docs/hooks.md)"
+        "--hooks",
+        type=Path,
+        metavar="FILE",
+        help="a TOML file of transformations and rules; reloaded when edited",
     )
     add_telemetry_options(parser)
     given = parse_configured(parser, arguments, "router")
@@ -159,20 +164,25 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
 
 
 def load_hooks(spark: SparkSession, settings: Settings) -> Hooks | None:
-    """Load and validate the hooks, if any are configured.
+    """Load and validate the hooks once, if any are configured; raises `HooksError`."""
+    file = watch_hooks(spark, settings)
+    return file.for_plan(QueryPlan()) if file else None
 
-    Raises:
-        HooksError: They are invalid.
-    """
-    if settings.hooks_file is None:
-        return None
-    hooks = Hooks.load(spark, settings.hooks_file, settings.topics)
-    if hooks.kafka_topics and settings.rollover_seconds is not None:
-        # Markers cover only the broker's own Kafka topics (passage.py).
-        raise HooksError(
-            f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with --rollover pause"
-        )
-    return hooks
+
+def watch_hooks(spark: SparkSession, settings: Settings) -> HooksFile | None:
+    """Like `load_hooks`, but follow edits of the file."""
+
+    def validate(configuration: HooksConfiguration) -> None:
+        hooks = Hooks(configuration)
+        hooks.validate(spark, settings.topics)
+        if hooks.kafka_topics and settings.rollover_seconds is not None:
+            # Markers cover only the broker's own Kafka topics (passage.py).
+            raise HooksError(
+                f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with"
+                " --rollover pause"
+            )
+
+    return HooksFile(settings.hooks_file, validate) if settings.hooks_file else None
 
 
 def start_query(
@@ -228,7 +238,7 @@ def _read_routes(spark: SparkSession, settings: Settings, shapes: frozenset[Shap
     )
 
 
-def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks | None) -> Supervisor:
+def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: HooksFile | None) -> Supervisor:
     def is_alive() -> bool:
         if not jvm.is_alive():
             supervisor.stop()  # an idle standby would not notice
@@ -241,7 +251,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks 
     election = Election(is_contested=is_contested)
     heartbeats = Heartbeats(settings.kafka, settings.topics.router, election, is_alive)
     supervisor = Supervisor(
-        start=lambda plan: start_query(spark, settings, plan, hooks),
+        start=lambda plan: start_query(spark, settings, plan, hooks.for_plan(plan) if hooks else None),
         started=lambda: _write_line(sys.stdout, STARTED),
         kafka=settings.kafka,
         topics=settings.topics,
@@ -253,6 +263,7 @@ def _supervisor(spark: SparkSession, jvm: Jvm, settings: Settings, hooks: Hooks 
         heartbeats=heartbeats.running if is_contested else contextlib.nullcontext,
         role_changed=lambda is_active: _write_line(sys.stdout, ACTIVE if is_active else STANDING_BY),
         keep_warm=keep_warm,
+        hooks=hooks,
     )
     return supervisor
 
@@ -281,7 +292,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     spark.sparkContext.setLogLevel("FATAL")
     spark.dataSource.register(MqttRoutes)
     try:
-        hooks = load_hooks(spark, settings)
+        hooks = watch_hooks(spark, settings)
     except HooksError as error:
         _write_line(sys.stderr, f"The router has not started: {error}")
         spark.stop()

@@ -79,8 +79,8 @@ class Role:
         if election.is_caught_up:
             self._announce(True)
 
-    def stand_by(self, keep_warm: Callable[[], None]) -> None:
-        """Wait until this router is elected or stopped."""
+    def stand_by(self, keep_warm: Callable[[], None], poll: Callable[[], None] = lambda: None) -> None:
+        """Wait until this router is elected or stopped. `poll` is called many times a second."""
         if self._warm_at:  # no query has caught up, so it is unknown whether Spark can run a task
             keep_warm()
         _log.info("Another router is active; standing by")
@@ -90,6 +90,7 @@ class Role:
         while not self.election.is_won:
             if self.stopping.wait(_POLL_SECONDS):
                 return
+            poll()
             if (began_at := time.monotonic()) >= due_at:
                 keep_warm()
                 due_at = began_at + max(KEEP_WARM_SECONDS, (time.monotonic() - began_at) / KEEP_WARM_SHARE)

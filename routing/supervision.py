@@ -4,6 +4,7 @@ a real-time query's time is up         → the next generation takes over (gener
 many subscriptions have changed        → the same, early
 a rollover fails                       → the running generation continues; retry later
 new filter shapes, without rollovers   → restart
+the hooks file is edited               → restart (hooks/reloading.py)
 a target topic fails or returns (I11)  → roll over or restart with a new plan (planning.py)
 another router is active               → stand by (role.py)
 a damaged or foreign position          → exit
@@ -31,8 +32,9 @@ from kafkaio import Kafka
 from routing.access import check_router_access
 from routing.chronicle import FAILED, RUNNING, STOPPED, WAITING, Chronicle
 from routing.election import Election
-from routing.errors import QueryError, RouterFailedError, RouteTableError
+from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
+from routing.hooks.reloading import HooksFile
 from routing.metrics import RouterMetrics
 from routing.passage import Passage
 from routing.planning import REFRESH_SECONDS, Planner, QueryPlan
@@ -58,7 +60,7 @@ it waits for this many new records, this long, and this many times the duration 
 WATCH_SECONDS = 0.5
 """How often the query is polled."""
 
-_QUERY_ERRORS = (PySparkException, Py4JJavaError, RouteTableError, QueryError)
+_QUERY_ERRORS = (PySparkException, Py4JJavaError, RouteTableError, QueryError, HooksError)
 _log = logging.getLogger(__name__)
 
 
@@ -83,6 +85,8 @@ class Supervisor:
     role_changed: Callable[[bool], None] = lambda _is_active: None
     keep_warm: Callable[[], None] = lambda: None
     """Called now and then on a standby."""
+    hooks: HooksFile | None = None
+    """The file that `start` takes its hooks from."""
     plan: QueryPlan = field(default_factory=QueryPlan)
     query: StreamingQuery | None = None
     """The query that runs `plan`. During a rollover both are the older generation's."""
@@ -137,7 +141,7 @@ class Supervisor:
             if self.role.is_superseded:
                 self.plan = QueryPlan(generation=self.plan.generation)  # the rest will be stale
                 gc.collect()  # releases the route table
-                self.role.stand_by(self._keep_warm)
+                self.role.stand_by(self._keep_warm, self.hooks.follow if self.hooks else lambda: None)
                 continue
             began_at = time.monotonic()
             try:
@@ -206,6 +210,9 @@ class Supervisor:
             if not self.election.is_won or self._stopping.is_set():
                 continue
             self.chronicle.enter(RUNNING)
+            if self.hooks and self.hooks.poll():
+                self._planner.save(self.plan, self._prove(query))  # shortens the replay
+                return False
             self._save_progress(query)
             is_outdated = self._planner.is_outdated(self.plan)
             if time.monotonic() < (retry_at if is_outdated else due_at) and not self._is_table_stale():

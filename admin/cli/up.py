@@ -9,7 +9,7 @@ import threading
 from dataclasses import asdict
 from pathlib import Path
 from types import FrameType
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
@@ -144,6 +144,22 @@ def up(
     routers: Annotated[
         int, typer.Option(min=1, max=8, help="Routers: one is active, the others are standbys.")
     ] = 1,
+    hooks: Annotated[
+        Path | None,
+        typer.Option(
+            exists=True,
+            dir_okay=False,
+            metavar="FILE",
+            help="A TOML file of transformations and rules for the router; reloaded when edited.",
+        ),
+    ] = None,
+    rollover: Annotated[
+        Literal["seamless", "pause"] | None,
+        typer.Option(
+            help="How the router reloads its table. A rule with `kafka_topic` needs `pause`.",
+            show_default="seamless",
+        ),
+    ] = None,
 ) -> None:
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
@@ -190,6 +206,10 @@ def up(
         edges=edges,
         coordinators=coordinators,
         routers=routers,
+        router_options=(
+            *(("--hooks", str(hooks.absolute())) if hooks else ()),
+            *(("--rollover", rollover) if rollover else ()),
+        ),
     )
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)

@@ -114,6 +114,8 @@ class StackOptions:
     """One is active, and the others are standbys."""
     customize: Callable[[Part], Part] = lambda part: part
     """Adjusts the command or environment of each SluiceMQ process before its first start."""
+    router_options: tuple[str, ...] = ()
+    """More options of routing/job.py, such as `--hooks`."""
 
 
 @dataclass(frozen=True)
@@ -442,7 +444,9 @@ class _Launcher:
     def _start_router(self, name: str, cluster: SparkCluster | None) -> None:
         options, bootstrap = self.options, self.kafka.connection.bootstrap
         job_options = () if options.batch_seconds is None else ("--batch-seconds", str(options.batch_seconds))
-        part = router_part(self.data, bootstrap, self.partitions, job_options, cluster, name)
+        part = router_part(
+            self.data, bootstrap, self.partitions, job_options + options.router_options, cluster, name
+        )
         # A starting JVM would take the CPU that the standby needs for its takeover.
         self.start(replace(part, restart_delay=router.SECONDS_TO_TAKE_OVER) if options.routers > 1 else part)
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from pyspark.errors import PySparkException
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
@@ -14,9 +15,10 @@ from contracts.record_sizes import (
     LARGEST_RECORD_BYTES,
 )
 from routing.columns.headers import HEADERS_DDL
+from routing.columns.offsets import before_offsets
 from routing.errors import HooksError
 from routing.hooks.analysis import lenient, said_of
-from routing.hooks.configuration import HooksConfiguration, read_configuration
+from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
 from routing.hooks.messages import as_messages, as_publishes
 from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import load_lookup, transform
@@ -28,37 +30,52 @@ _RECORDS_DDL = (
 
 
 @dataclass(frozen=True)
+class ReplacedHooks:
+    """An earlier configuration, which still applies to the messages that it may have processed."""
+
+    configuration: HooksConfiguration
+    ends: Mapping[int, int]
+    """By partition of `tbmq.msg.all`, the first offset that it does not apply to."""
+
+    def applies_from(self, starts: Mapping[int, int]) -> bool:
+        """Whether it applies to any message at or after these offsets."""
+        return any(starts.get(partition, 0) < end for partition, end in self.ends.items())
+
+
+@dataclass(frozen=True)
 class Hooks:
     """A configuration, ready to be applied."""
 
     configuration: HooksConfiguration
+    replaced: tuple[ReplacedHooks, ...] = ()
+    """Oldest first."""
 
     @classmethod
     def load(cls, spark: SparkSession, file: Path, topics: KafkaTopics) -> Hooks:
-        """Read a configuration and validate its plan before any message is consumed.
-
-        Raises:
-            HooksError: The configuration or a hook is invalid.
-        """
+        """Read and validate a configuration; raises `HooksError` if it or a hook is invalid."""
         hooks = cls(read_configuration(file))
-        for rule in hooks.configuration.rules:
+        hooks.validate(spark, topics)
+        return hooks
+
+    def validate(self, spark: SparkSession, topics: KafkaTopics) -> None:
+        """Check the lookups and the plan without consuming a message; raises `HooksError`."""
+        for rule in self.configuration.rules:
             if rule.kafka_topic is not None and rule.kafka_topic.startswith(f"{topics.prefix}."):
                 raise HooksError(
                     f"rule {rule.name}: {rule.kafka_topic} is one of the broker's own Kafka topics; name another"
                 )
-        hooks._check_keys(spark)
-        hooks._check_plan(spark)
-        return hooks
+        self._check_keys(spark)
+        self._check_plan(spark)
 
     @property
     def makes_more(self) -> bool:
         """Whether any rules are configured."""
-        return bool(self.configuration.rules)
+        return bool(self._rules)
 
     @property
     def kafka_topics(self) -> frozenset[str]:
         """The external Kafka topics that rules write to."""
-        return frozenset(rule.kafka_topic for rule in self.configuration.rules if rule.kafka_topic)
+        return frozenset(rule.kafka_topic for rule in self._rules if rule.kafka_topic)
 
     def publishes(self, records: DataFrame, exact_guard: bool) -> DataFrame:
         """Like `read_publishes`, with all transformations and rules applied.
@@ -67,14 +84,32 @@ class Hooks:
             HooksError: A hook is invalid or unsupported.
         """
         found = read_publishes(records, exact_guard, ["timestamp"], LARGEST_RECORD_BYTES)
+        versions = list(self._versions())
         with lenient(records.sparkSession):
-            lookups = {one.name: load_lookup(records, one) for one in self.configuration.lookups}
-            for transformation in self.configuration.transformations:
-                messages, changed = transform(as_messages(found), transformation, lookups)
-                found = as_publishes(messages, changed, exact_guard)
-            if not self.configuration.rules:
+            for configuration, applies in versions:
+                lookups = {one.name: load_lookup(records, one) for one in configuration.lookups}
+                for transformation in configuration.transformations:
+                    messages, changed = transform(as_messages(found, applies), transformation, lookups)
+                    found = as_publishes(messages, changed, exact_guard)
+            if not self._rules:
                 return found.drop("timestamp")
-            return apply_rules(as_messages(found), self.configuration.rules, exact_guard)
+            conditions = [applies for configuration, applies in versions for _ in configuration.rules]
+            return apply_rules(as_messages(found), self._rules, exact_guard, conditions)
+
+    @property
+    def _rules(self) -> list[Rule]:
+        return [
+            *(rule for one in self.replaced for rule in one.configuration.rules),
+            *self.configuration.rules,
+        ]
+
+    def _versions(self) -> Iterator[tuple[HooksConfiguration, Column]]:
+        """Each configuration, oldest first, with the condition that selects its messages."""
+        remains = F.lit(True)
+        for one in self.replaced:
+            yield one.configuration, remains & before_offsets(one.ends)
+            remains = ~before_offsets(one.ends)
+        yield self.configuration, remains
 
     def _check_keys(self, spark: SparkSession) -> None:
         empty = spark.createDataFrame([], _RECORDS_DDL)

@@ -34,14 +34,16 @@ _UINT32 = 0xFFFF_FFFF
 _KEPT = ("topic", "value", "headers", "partition", "offset", "hits", "timestamp")
 
 
-def as_messages(publishes: DataFrame) -> DataFrame:
+def as_messages(publishes: DataFrame, applies: Column | None = None) -> DataFrame:
     """Publishes with the columns topic, value, headers, partition, offset, hits, timestamp → messages.
 
     One row in, one row out. A missing or malformed header becomes null, except that `qos` defaults to 0, `retain` to
     false and `user_properties` to empty. Unused columns are never computed.
+    Probes, `$` topics and rows for which `applies` is false are marked to bypass the hook.
     """
     headers = F.col("headers")
-    source = F.struct(*_KEPT, is_unlisted(F.col("topic")).alias("passes_by"))
+    bypasses = is_unlisted(F.col("topic"))
+    source = F.struct(*_KEPT, (bypasses if applies is None else bypasses | ~applies).alias("passes_by"))
     return publishes.select(
         "topic",
         F.col("value").alias("payload"),

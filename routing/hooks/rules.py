@@ -33,19 +33,22 @@ _UNLISTED = "\0\0"
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits")
 
 
-def apply_rules(messages: DataFrame, rules: Sequence[Rule], exact_guard: bool) -> DataFrame:
+def apply_rules(
+    messages: DataFrame, rules: Sequence[Rule], exact_guard: bool, applies: Sequence[Column] = ()
+) -> DataFrame:
     """Messages → publishes: each message, followed by the output of each rule.
 
-    Drops derived messages that have an invalid topic or are too large.
+    Drops derived messages that have an invalid topic or are too large. `applies` may limit each rule to some
+    messages, in the order of `rules`.
 
     Raises:
         HooksError: A rule is malformed or unsupported.
     """
     source = F.col(SOURCE)
-    itself = F.struct(
-        *(source[name].alias(name) for name in _PUBLISH), F.lit(None).cast("string").alias("way")
-    )
+    itself = F.struct(*(source[name].alias(name) for name in _PUBLISH), _kafka_route(None))
     made = [_derived(messages, rule) for rule in rules]
+    if applies:
+        made = [F.when(condition, row) for condition, row in zip(applies, made, strict=True)]
     rows = messages.select(F.explode(F.array(itself, *made)).alias("row")).where(F.col("row").isNotNull())
     is_made = F.col("partition") >= RULES
     kept = ~is_made | (
@@ -53,21 +56,21 @@ def apply_rules(messages: DataFrame, rules: Sequence[Rule], exact_guard: bool) -
     )
     publishes = rows.select("row.*").where(kept)
     if not any(rule.kafka_topic for rule in rules):
-        return publishes.drop("way")
-    is_kafka = F.col("way").isNotNull()
+        return publishes.drop("kafka_route")
+    is_kafka = F.col("kafka_route").isNotNull()
     return publishes.select(
         F.when(is_kafka, F.concat(F.lit(_UNLISTED), F.col("topic"))).otherwise(F.col("topic")).alias("topic"),
         *_PUBLISH[1:5],
-        F.when(is_kafka, F.array(_hit(rules))).otherwise(F.col("hits")).alias("hits"),
+        F.when(is_kafka, F.array("kafka_route")).otherwise(F.col("hits")).alias("hits"),
     )
 
 
-def _hit(rules: Sequence[Rule]) -> Column:
-    """The in-band route to a rule's Kafka topic, with the rule's name as the filter."""
-    name = F.create_map(*(F.lit(one) for rule in rules for one in (rule.number, rule.name)))
-    number = F.floor((F.col("partition") - RULES) / RULE_STRIDE).cast("int")
-    hit = F.struct(name[number].alias("filter"), F.lit(KAFKA).alias("kind"), F.col("way").alias("node"))
-    return hit.cast(ROUTES_DDL.removeprefix("array<").removesuffix(">"))
+def _kafka_route(rule: Rule | None) -> Column:
+    """The in-band route to a rule's Kafka topic, with the rule's name as the filter; null if it has none."""
+    route = F.lit(None)
+    if rule is not None and rule.kafka_topic is not None:
+        route = F.struct(F.lit(rule.name), F.lit(KAFKA), F.lit(rule.kafka_topic))
+    return route.cast(ROUTES_DDL.removeprefix("array<").removesuffix(">")).alias("kafka_route")
 
 
 def _derived(messages: DataFrame, rule: Rule) -> Column:
@@ -93,7 +96,7 @@ def _derived(messages: DataFrame, rule: Rule) -> Column:
         (F.lit(RULES + rule.number * RULE_STRIDE) + source["partition"]).alias("partition"),
         source["offset"].alias("offset"),
         matching_hits(source["hits"], topic).alias("hits"),
-        F.lit(rule.kafka_topic).cast("string").alias("way"),
+        _kafka_route(rule),
     )
     return F.when(~source["passes_by"] & condition, row)
 

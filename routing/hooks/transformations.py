@@ -93,7 +93,13 @@ def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
 
 
 def _called(messages: DataFrame, name: str, place: str) -> DataFrame:
-    after = load_function(name, place)(messages)
+    function = load_function(name, place)
+    try:
+        after = function(messages)
+    except PySparkException:
+        raise
+    except Exception as error:  # the user's code
+        raise HooksError(f"{place}: {name} raised {error!r}") from error
     if not isinstance(after, DataFrame):
         raise HooksError(f"{place}: {name} returned {type(after).__name__}; return a DataFrame")
     return after
@@ -108,7 +114,7 @@ def load_function(name: str, place: str) -> Callable[[DataFrame], object]:
     module, _, function = name.partition(":")
     try:
         found = getattr(importlib.import_module(module), function)
-    except (ImportError, AttributeError, ValueError) as error:
+    except Exception as error:  # importing runs the user's code
         raise HooksError(
             f"{place}: {name} cannot be imported ({error}); write package.module:function, and put the package on "
             "PYTHONPATH or into --py-files"

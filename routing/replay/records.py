@@ -14,6 +14,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from contracts.archive import DELTA_CLASS, DELTA_LOG, DELTA_PACKAGE, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from routing.columns.offsets import before_offsets as before_offsets
 from routing.errors import ReplayError
 from routing.moments import Moment, record_time
 from routing.records import source_options
@@ -79,11 +80,3 @@ def before(moment: Moment) -> Column:
         at = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=moment.at_ms)
         return F.col("timestamp") < F.lit(at)
     return F.lit(moment.end == "latest")
-
-
-def before_offsets(ends: Mapping[int, int]) -> Column:
-    """Whether a record precedes its partition's end offset; false for an unlisted partition."""
-    found = F.lit(False)
-    for partition, end in sorted(ends.items()):
-        found = found | ((F.col("partition") == partition) & (F.col("offset") < end))
-    return found

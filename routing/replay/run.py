@@ -20,12 +20,13 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from kafkaio.record_limits import record_limit
+from routing.columns.offsets import before_offsets
 from routing.errors import ReplayError
 from routing.moments import Moment
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
 from routing.replay.destinations import create_missing, destinations
-from routing.replay.records import before_offsets, read_archive, read_range
+from routing.replay.records import read_archive, read_range
 from routing.replay.replay import GENERATION, replayed
 from routing.replay.table import choose_table, shapes_of_routes
 from routing.routes.assumptions import Assumptions

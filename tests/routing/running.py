@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
-from routing.job import Settings, load_hooks, start_query
+from routing.job import Settings, start_query, watch_hooks
 from routing.supervision import Supervisor
 from tests.routing.broker import Broker
 
@@ -58,11 +58,11 @@ def running_router(
         rollover,
         hooks_file,
     )
-    hooks = load_hooks(spark, settings)
+    hooks = watch_hooks(spark, settings)
     started = threading.Event()
     errors: list[BaseException] = []
     supervisor = Supervisor(
-        start=lambda plan: start_query(spark, settings, plan, hooks),
+        start=lambda plan: start_query(spark, settings, plan, hooks and hooks.for_plan(plan)),
         started=started.set,
         kafka=settings.kafka,
         topics=settings.topics,
@@ -70,6 +70,7 @@ def running_router(
         checkpoint=settings.checkpoint,
         rollover_seconds=settings.rollover_seconds,
         scratch=place / "scratch",
+        hooks=hooks,
     )
 
     def run() -> None:

@@ -1,0 +1,137 @@
+"""Which hooks apply to which messages after the file is edited."""
+
+from __future__ import annotations
+
+import pytest
+
+from contracts.routed_record import decode_route
+from routing.errors import HooksError
+from routing.generations import Generation
+from routing.hooks import reloading
+from routing.hooks.hooks import Hooks
+from routing.hooks.reloading import HooksFile
+from routing.planning import QueryPlan
+from tests.routing.hooks.test_hooks import TOPICS, publishes, rule, sql
+from tests.routing.running import running_router
+from tests.stores.servers import eventually
+
+
+def version(name, more=""):
+    text = sql("SELECT concat('NAME/', topic) AS topic FROM messages")
+    text += rule("SELECT 'NAME-rule' AS topic, payload FROM messages", more=more)
+    return text.replace("NAME", name)
+
+
+def plan(start, end, **paused):
+    return QueryPlan(generation=Generation(1, {2: start}, paused), source_ends={2: end})
+
+
+def broken_function(_messages):
+    raise KeyError("site")
+
+
+@pytest.fixture
+def file(tmp_path, monkeypatch):
+    monkeypatch.setattr(reloading, "POLL_SECONDS", 0)
+    (tmp_path / "hooks.toml").write_text(version("a"))
+    return tmp_path / "hooks.toml"
+
+
+@pytest.fixture
+def watched(spark, file):
+    return HooksFile(file, lambda configuration: Hooks(configuration).validate(spark, TOPICS))
+
+
+def edit(watched, file, text):
+    file.write_text(text)
+    assert not watched.poll()  # it may be half written
+    return watched.poll()
+
+
+def topics(spark, hooks, count):
+    found = hooks.publishes(publishes(spark, *[{}] * count), False).collect()
+    return [row.topic.lstrip("\0") for row in found]
+
+
+def test_each_message_keeps_the_hooks_that_may_have_processed_it(spark, file, watched):
+    assert edit(watched, file, version("b", 'kafka_topic = "own"'))
+    watched.for_plan(plan(0, 1))
+    assert edit(watched, file, version("c"))
+    hooks = watched.for_plan(plan(0, 2))
+    assert topics(spark, hooks, 3) == ["a/t", "a-rule", "b/t", "b-rule", "c/t", "c-rule"]
+    assert hooks.kafka_topics == {"own"}
+
+    assert len(watched.for_plan(plan(9, 9, paused={2: 1})).replaced) == 1
+    assert not watched.for_plan(plan(2, 9)).replaced
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("[[rules", "is not TOML"),
+        (sql("SELECT nope AS topic FROM messages"), "nope"),
+        (f'[[transformations]]\nfunction = "{__name__}:broken_function"', "raised KeyError('site')"),
+        ('[lookups.x]\nformat = "nope"\nkey = ["k"]', "nope"),
+    ],
+)
+def test_a_broken_edit_is_reported_once_and_changes_nothing(spark, file, watched, caplog, text, reason):
+    assert not edit(watched, file, text)
+    assert not watched.poll()
+    assert reason in watched.error
+    assert caplog.text.count("rejected") == 1
+    assert topics(spark, watched.for_plan(plan(0, 0)), 1) == ["a/t", "a-rule"]
+
+    assert not edit(watched, file, version("a"))
+    assert watched.error is None
+
+
+def test_a_deleted_file_keeps_the_hooks(file, watched):
+    file.unlink()
+    assert not any([watched.poll(), watched.poll()])
+    assert str(file) in watched.error
+    with pytest.raises(HooksError):
+        HooksFile(file, lambda _: None)
+
+
+def test_a_standby_takes_over_with_the_new_hooks_alone(spark, file, watched):
+    file.write_text(version("b"))
+    watched.follow()
+    watched.follow()
+    assert topics(spark, watched.for_plan(plan(0, 5)), 1) == ["b/t", "b-rule"]
+
+
+def test_an_edit_may_remove_a_lookup_with_its_file(spark, file, watched, tmp_path):
+    table = tmp_path / "x.csv"
+    table.write_text("k\n")
+    assert edit(watched, file, f'[lookups.x]\nformat = "csv"\npath = "{table}"\nkey = ["_c0"]')
+    watched.for_plan(plan(0, 0))
+    table.unlink()
+    assert edit(watched, file, version("b"))
+    assert topics(spark, watched.for_plan(plan(0, 5)), 1) == ["b/t", "b-rule"]
+
+
+@pytest.mark.live
+@pytest.mark.system
+def test_a_running_router_switches_at_one_message(spark, broker, file, tmp_path):
+    """No message is routed under both versions, so no consumer can see a duplicate or miss one."""
+    broker.create_nodes("n1")
+    broker.subscribe("c1", "#", "n1")
+    records = (one for one in broker.records(broker.topics.downlink("n1"), seconds=240) if one.value)
+    seen: dict[int, set[str]] = {}
+
+    def publish_until(topic):
+        while not seen or topic not in seen[len(seen) - 1]:
+            number = len(seen)
+            broker.publish("t", b"%d" % number)
+            broker.flush()
+            while len(seen.get(number, ())) < 2:
+                record = next(records)
+                seen.setdefault(int(record.value), set()).add(decode_route(record.headers).topic)
+
+    with running_router(spark, broker, tmp_path, rollover="seamless", hooks_file=file) as router:
+        publish_until("a/t")
+        file.write_text("[[rules")
+        eventually(lambda: router.supervisor.hooks.error)
+        file.write_text(version("b"))
+        publish_until("b/t")
+    assert list(seen.values()) == [{"a/t", "a-rule"}] * (len(seen) - 1) + [{"b/t", "b-rule"}]
