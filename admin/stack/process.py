@@ -49,7 +49,9 @@ class ChildProcess:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             env={**_FEW_ARENAS, **os.environ, **SAFE_IMPORTS, **(environment or {})},
-            process_group=0,
+            # Linux shares the CPU among sessions (autogroup). Otherwise the gateways' hundreds of threads can starve a
+            # router that is starting or taking over.
+            start_new_session=True,
         )
         reaper.watch(self.pid)
         self._reaper = reaper
