@@ -8,7 +8,7 @@ from typing import Any
 
 MASK = "***"
 
-_DATABASE_URL = re.compile(r"(sqlite|postgres(ql)?)(\+\w+)?://")
+_DATABASE_URL = re.compile(r"(sqlite|postgres(ql)?|mysql|mariadb)(\+\w+)?://")
 _SECRET_NAME = re.compile(r"pass|pwd|secret|token|key|credential|auth", re.IGNORECASE)
 _PLACEHOLDER = re.compile(r"\$\{\w+\}")
 

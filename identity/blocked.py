@@ -8,7 +8,7 @@ from sqlalchemy import delete, insert, select
 
 from identity.block_list import Block, Subject
 from identity.credentials_row import key_of
-from identity.database import BATCH_ROWS, Database, Group
+from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryNotFoundError
 from identity.models import BlockedRow
 
@@ -67,7 +67,7 @@ class BlockedClients:
         """
         with self._database.changing(Group.BLOCKED) as (session, _):
             gone = delete(BlockedRow).where(BlockedRow.entry_key == _key(block.checked()))
-            if not session.scalars(gone.returning(BlockedRow.value)).all():
+            if not delete_rows(session, gone):
                 raise EntryNotFoundError(
                     f"{block.value!r} is not blocked by {block.subject}{' pattern' if block.is_pattern else ''}: "
                     "see `sluicemq blocked list`"
@@ -77,7 +77,7 @@ class BlockedClients:
         """Delete expired entries and return their count. Access does not change, so neither does the revision."""
         with self._database.writing() as session:
             gone = delete(BlockedRow).where(BlockedRow.expires_at <= self._database.now_ms())
-            return len(session.scalars(gone.returning(BlockedRow.entry_key)).all())
+            return delete_rows(session, gone)
 
 
 def _key(block: Block) -> str:

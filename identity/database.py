@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
 
-from sqlalchemy import Connection, Engine, exc, select, update
+from sqlalchemy import Connection, Delete, Engine, exc, select, update
 from sqlalchemy.orm import Session
 
 from identity.engine import create, shown
@@ -99,13 +99,9 @@ class Database:
             DatabaseUnavailableError: The database is unavailable.
         """
         with self.writing() as session:
-            raised = (
-                update(RevisionRow)
-                .where(RevisionRow.table_group == group)
-                .values(revision=RevisionRow.revision + 1)
-                .returning(RevisionRow.revision)
-            )
-            yield session, session.scalars(raised).one()
+            is_group = RevisionRow.table_group == group.value
+            session.execute(update(RevisionRow).where(is_group).values(revision=RevisionRow.revision + 1))
+            yield session, session.scalars(select(RevisionRow.revision).where(is_group)).one()
 
     @contextmanager
     def _translating_errors(self) -> Iterator[None]:
@@ -115,12 +111,17 @@ class Database:
             raise DatabaseUnavailableError(self._shown_url, sql_engine.reason(error)) from None
 
 
+def delete_rows(session: Session, statement: Delete) -> int:
+    """Run a DELETE, and return the number of deleted rows."""
+    return session.connection().execute(statement).rowcount
+
+
 def open_database(url: str, *, clock: Callable[[], float] = time.time) -> Database:
     """Connect to the identity database and apply pending migrations.
 
     Args:
-        url: `sqlite:///file` (four slashes for an absolute path; the file gets mode 0600) or
-            `postgresql://[user:password@]host[:port]/database`.
+        url: `sqlite:///file` (four slashes for an absolute path; the file gets mode 0600), or
+            `postgresql://`, `mysql://` or `mariadb://` followed by `[user:password@]host[:port]/database`.
         clock: Returns epoch seconds.
 
     Raises:

@@ -12,9 +12,9 @@ from sqlalchemy.engine import URL
 
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from stores import sql_engine
+from stores.open import MYSQL_SCHEMES, SQL_SCHEMES
 
-_SCHEMES = ("sqlite", "postgresql", "postgresql+psycopg")
-_MIGRATION_LOCK = 0x51_1D  # PostgreSQL advisory lock key; arbitrary, but the same in every process
+_MIGRATION_LOCK = 0x51_1D  # arbitrary, but the same in every process
 _OWNER_ONLY = 0o600
 
 
@@ -26,16 +26,14 @@ def create(url: str) -> Engine:
         DatabaseUnavailableError: The database is unavailable.
     """
     scheme = url.partition("://")[0].lower()
-    if scheme not in _SCHEMES:
+    if scheme not in (*SQL_SCHEMES, *MYSQL_SCHEMES):
         # Do not quote the URL: it may contain a password anywhere.
-        raise DatabaseUrlError("the database URL must begin with sqlite:/// or postgresql://")
+        raise DatabaseUrlError("the database URL must begin with sqlite:/// or postgresql:// or mysql://")
     try:
         parsed = sql_engine.parse_url(url)
-        engine = (
-            _sqlite(parsed) if scheme == "sqlite" else sql_engine.postgresql(parsed, hide_parameters=True)
-        )
+        engine = _sqlite(parsed) if scheme == "sqlite" else sql_engine.server(parsed, hide_parameters=True)
     except ModuleNotFoundError as error:
-        raise DatabaseUrlError(f"{shown(url)} needs {error.name}: install sluicemq[postgresql]") from error
+        raise DatabaseUrlError(sql_engine.missing_driver(shown(url), error)) from error
     except (exc.ArgumentError, ValueError) as error:
         if isinstance(error, DatabaseUrlError):
             raise

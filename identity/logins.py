@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from sqlalchemy import delete, select
 
 from identity.credentials import check_name
-from identity.database import Database
+from identity.database import Database, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError
 from identity.models import LoginRow, UserRow
 from identity.roles import Role
@@ -132,7 +132,7 @@ class Logins:
         owner = select(UserRow.id).where(UserRow.name == user).scalar_subquery()
         gone = delete(LoginRow).where(LoginRow.user_id == owner, LoginRow.name == name)
         with self._database.writing() as session:
-            if not session.scalars(gone.returning(LoginRow.token_key)).all():
+            if not delete_rows(session, gone):
                 raise EntryNotFoundError(f"{user!r} has no token {name!r}")
 
 

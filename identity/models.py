@@ -1,26 +1,28 @@
 """The current schema of the identity database (docs/identity.md); changes need a migration.
 
-Times are epoch milliseconds. A `*_key` is the hex SHA-256 of a unique value, since a client id may be too long for a
-PostgreSQL index.
+Times are epoch milliseconds. A `*_key` is the hex SHA-256 of a unique value, since a client id may be too long for an
+index.
 """
 
 from __future__ import annotations
 
-from sqlalchemy import BigInteger, Integer, Text
+from sqlalchemy import BigInteger, Integer
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+from stores.sql_types import KEY, TEXT
 
 
 class Model(DeclarativeBase):
     """The declarative base of all tables."""
 
-    type_annotation_map = {str: Text, int: BigInteger}  # noqa: RUF012
+    type_annotation_map = {str: TEXT, int: BigInteger}  # noqa: RUF012
 
 
 class RevisionRow(Model):
     """The change counter of a group of tables."""
 
     __tablename__ = "identity_revision"
-    table_group: Mapped[str] = mapped_column(primary_key=True)
+    table_group: Mapped[str] = mapped_column(KEY, primary_key=True)
     revision: Mapped[int]
 
 
@@ -35,10 +37,10 @@ class CredentialsRow(Model):
     __tablename__ = "mqtt_credentials"
     __table_args__ = {"sqlite_autoincrement": True}  # noqa: RUF012
     id: Mapped[int] = _id()
-    name: Mapped[str] = mapped_column(unique=True)
-    kind: Mapped[str] = mapped_column(index=True)
+    name: Mapped[str] = mapped_column(KEY, unique=True)
+    kind: Mapped[str] = mapped_column(KEY, index=True)
     client_type: Mapped[str]
-    lookup_key: Mapped[str] = mapped_column(unique=True)
+    lookup_key: Mapped[str] = mapped_column(KEY, unique=True)
     """See `identity.credentials_row.lookup_key`."""
     client_id: Mapped[str | None]
     username: Mapped[str | None]
@@ -59,9 +61,9 @@ class UserRow(Model):
     __tablename__ = "admin_user"
     __table_args__ = {"sqlite_autoincrement": True}  # noqa: RUF012
     id: Mapped[int] = _id()
-    name: Mapped[str] = mapped_column(unique=True)
+    name: Mapped[str] = mapped_column(KEY, unique=True)
     created_at: Mapped[int]
-    role: Mapped[str]
+    role: Mapped[str] = mapped_column(KEY)
 
 
 class UserCredentialsRow(Model):
@@ -77,7 +79,7 @@ class LoginRow(Model):
     """A browser login, or an API token if it has a name."""
 
     __tablename__ = "admin_login"
-    token_key: Mapped[str] = mapped_column(primary_key=True)
+    token_key: Mapped[str] = mapped_column(KEY, primary_key=True)
     """Hex SHA-256 of the token, so that the table reveals no usable token."""
     user_id: Mapped[int] = mapped_column(index=True)
     name: Mapped[str | None]
@@ -89,7 +91,7 @@ class SharedSubscriptionRow(Model):
     """Shared-subscription topics for APPLICATION clients."""
 
     __tablename__ = "shared_subscription"
-    filter_key: Mapped[str] = mapped_column(primary_key=True)
+    filter_key: Mapped[str] = mapped_column(KEY, primary_key=True)
     filter: Mapped[str]
     partitions: Mapped[int]
 
@@ -98,7 +100,7 @@ class AuthenticationRow(Model):
     """The stored configuration of authentication providers."""
 
     __tablename__ = "authentication_choice"
-    part: Mapped[str] = mapped_column(primary_key=True)
+    part: Mapped[str] = mapped_column(KEY, primary_key=True)
     """`order`, or a provider's name."""
     value: Mapped[str]
     """JSON: the list of enabled providers, or an object of the provider's settings, secrets among them."""
@@ -108,7 +110,7 @@ class BlockedRow(Model):
     """Block list entries."""
 
     __tablename__ = "blocked_client"
-    entry_key: Mapped[str] = mapped_column(primary_key=True)
+    entry_key: Mapped[str] = mapped_column(KEY, primary_key=True)
     """Hash of `subject`, `value` and `is_pattern`."""
     subject: Mapped[str]
     value: Mapped[str]
@@ -122,7 +124,7 @@ class UnauthorizedRow(Model):
     """Recently rejected clients; one row per client id."""
 
     __tablename__ = "unauthorized_client"
-    client_key: Mapped[str] = mapped_column(primary_key=True)
+    client_key: Mapped[str] = mapped_column(KEY, primary_key=True)
     client_id: Mapped[str]
     address: Mapped[str]
     username: Mapped[str | None]

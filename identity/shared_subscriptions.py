@@ -12,7 +12,7 @@ from sqlalchemy import delete, select
 from contracts.errors import TopicError
 from contracts.topics import parse_share, validate_filter
 from identity.credentials_row import key_of
-from identity.database import Database, Group
+from identity.database import Database, Group, delete_rows
 from identity.errors import EntryNotFoundError, InvalidError
 from identity.models import SharedSubscriptionRow
 
@@ -66,7 +66,7 @@ class SharedSubscriptions:
         """
         with self._database.changing(Group.SHARED_SUBSCRIPTIONS) as (session, _):
             gone = delete(SharedSubscriptionRow).where(SharedSubscriptionRow.filter_key == key_of(filter))
-            if not session.scalars(gone.returning(SharedSubscriptionRow.partitions)).all():
+            if not delete_rows(session, gone):
                 raise EntryNotFoundError(f"there is no shared subscription for {filter!r}")
 
 

@@ -18,7 +18,7 @@ from identity.credentials import (
     check_credentials,
 )
 from identity.credentials_row import basic_key, columns, read, scram_key, write
-from identity.database import BATCH_ROWS, Database, Group
+from identity.database import BATCH_ROWS, Database, Group, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
 from identity.models import CredentialsRow, RevisionRow
 
@@ -183,8 +183,7 @@ class StoredCredentials:
             EntryNotFoundError: They do not exist; the revision is unchanged.
         """
         with self._database.changing(Group.CREDENTIALS) as (session, _):
-            gone = delete(CredentialsRow).where(CredentialsRow.name == name).returning(CredentialsRow.id)
-            if not session.scalars(gone).all():
+            if not delete_rows(session, delete(CredentialsRow).where(CredentialsRow.name == name)):
                 raise _not_found(name)
 
     def change_rules(self, changes: Mapping[str, Callable[[Rules], Rules]]) -> dict[str, Credentials]:

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from sqlalchemy import delete, func, select
-from sqlalchemy.dialects import postgresql, sqlite
+from sqlalchemy.dialects import mysql, postgresql, sqlite
 from sqlalchemy.orm import Session
 
 from identity.credentials_row import key_of
-from identity.database import Database
+from identity.database import Database, delete_rows
 from identity.models import UnauthorizedRow
 
 TTL_SECONDS = 3 * 86_400
@@ -64,8 +64,11 @@ class UnauthorizedClients:
                     select(UnauthorizedRow.client_key)
                     .order_by(UnauthorizedRow.last_at)
                     .limit(count - self._limit)
+                    .subquery()  # MySQL allows no LIMIT directly in an IN
                 )
-                session.execute(delete(UnauthorizedRow).where(UnauthorizedRow.client_key.in_(oldest)))
+                delete_rows(
+                    session, delete(UnauthorizedRow).where(UnauthorizedRow.client_key.in_(select(oldest)))
+                )
 
     def list(self, limit: int = LIMIT) -> list[Unauthorized]:
         """The most recent entries, newest first."""
@@ -85,19 +88,18 @@ class UnauthorizedClients:
         """Remove a client id; returns whether it was listed."""
         gone = delete(UnauthorizedRow).where(UnauthorizedRow.client_key == key_of(client_id))
         with self._database.writing() as session:
-            return bool(session.scalars(gone.returning(UnauthorizedRow.client_key)).all())
+            return bool(delete_rows(session, gone))
 
     def clear(self) -> int:
         """Empty the list; returns how many were on it."""
         with self._database.writing() as session:
-            return len(session.scalars(delete(UnauthorizedRow).returning(UnauthorizedRow.client_key)).all())
+            return delete_rows(session, delete(UnauthorizedRow))
 
     def _oldest(self) -> int:
         return self._database.now_ms() - self._ttl_ms
 
 
 def _upsert(session: Session, key: str, client: Unauthorized) -> Any:
-    insert = sqlite.insert if session.get_bind().dialect.name == "sqlite" else postgresql.insert
     now: dict[str, Any] = {
         "address": _truncate(client.address),
         "username": None if client.username is None else _truncate(client.username),
@@ -105,14 +107,13 @@ def _upsert(session: Session, key: str, client: Unauthorized) -> Any:
         "last_at": client.at_ms,
     }
     first = {"client_key": key, "client_id": _truncate(client.client_id), "attempts": client.attempts}
-    return (
-        insert(UnauthorizedRow)
-        .values(**first, **now)
-        .on_conflict_do_update(
-            index_elements=[UnauthorizedRow.client_key],
-            set_={**now, "attempts": UnauthorizedRow.attempts + client.attempts},
-        )
-    )
+    again = {**now, "attempts": UnauthorizedRow.attempts + client.attempts}
+    dialect = session.get_bind().dialect.name
+    if dialect == "mysql":
+        return mysql.insert(UnauthorizedRow).values(**first, **now).on_duplicate_key_update(again)
+    insert = sqlite.insert if dialect == "sqlite" else postgresql.insert
+    row = insert(UnauthorizedRow).values(**first, **now)
+    return row.on_conflict_do_update(index_elements=[UnauthorizedRow.client_key], set_=again)
 
 
 def _truncate(text: str) -> str:

@@ -23,7 +23,7 @@ from sqlalchemy import (
 
 from stores import sql_engine
 from stores.errors import StalePositionError, StoreUnavailableError, StoreUrlError
-from stores.open import SQL_SCHEMES, shown
+from stores.open import MYSQL_SCHEMES, SQL_SCHEMES, shown
 
 
 def positions_table(name: str, metadata: MetaData) -> Table:
@@ -39,21 +39,25 @@ def positions_table(name: str, metadata: MetaData) -> Table:
 class LogDatabase:
     """A database fed from a Kafka topic; used by the message and statistics stores."""
 
-    def __init__(self, url: str, scripts: Traversable, lock: int, positions: Table) -> None:
+    def __init__(
+        self, url: str, scripts: Traversable, lock: int, positions: Table, *, supports_mysql: bool = False
+    ) -> None:
         """Open the database and apply pending migrations.
 
         Args:
             url: `sqlite:///file` or `postgresql://user:password@host/database`.
             scripts: The Alembic script directory.
-            lock: The PostgreSQL advisory lock key for migrations.
+            lock: The lock key for migrations.
             positions: A table from `positions_table`.
+            supports_mysql: Whether `mysql://` and `mariadb://` URLs are accepted too.
 
         Raises:
             StoreUrlError: The URL is invalid or unsupported.
             StoreUnavailableError: The database is unavailable.
         """
-        if urlsplit(url).scheme not in SQL_SCHEMES:
-            raise StoreUrlError("the database URL must begin with sqlite:/// or postgresql://")
+        if urlsplit(url).scheme not in (*SQL_SCHEMES, *(MYSQL_SCHEMES if supports_mysql else ())):
+            mysql = " or mysql://" if supports_mysql else ""
+            raise StoreUrlError(f"the database URL must begin with sqlite:/// or postgresql://{mysql}")
         self._shown_url = shown(url)
         self._engine: Engine = sql_engine.create(url, self._shown_url, scripts, lock)
         self._reader = sql_engine.reading(self._engine)

@@ -14,6 +14,8 @@ REDIS_SCHEMES = (
     "redis", "rediss", "redis+sentinel", "rediss+sentinel", "redis+cluster", "rediss+cluster",
 )  # fmt: skip
 SQL_SCHEMES = ("sqlite", "postgresql", "postgresql+psycopg")
+MYSQL_SCHEMES = ("mysql", "mysql+pymysql", "mariadb", "mariadb+pymysql")
+"""For the message store and the identity database."""
 
 
 def open_store(

@@ -1,4 +1,4 @@
-"""SQLite and PostgreSQL engines: connection setup, migrations and transaction isolation."""
+"""SQLite, PostgreSQL and MySQL engines: connection setup, migrations and transaction isolation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
@@ -18,14 +18,19 @@ from alembic.config import Config
 from sqlalchemy import Connection, Engine, create_engine, event, exc, make_url, text
 from sqlalchemy.engine import URL
 
+from stores import mysql
 from stores.errors import StoreUnavailableError, StoreUrlError
 
 _MIGRATION_LOCK = 0x51_CE  # PostgreSQL advisory lock key; arbitrary, but the same in every process
 _WAIT_SECONDS = 30  # for another writer of the same file
 _SOCKET_TIMEOUT = 30
-"""PostgreSQL read timeout in seconds, unless the URL sets `socket_timeout`. A batch's statements take far less."""
+"""A server's read timeout in seconds, unless the URL sets `socket_timeout`. A batch's statements take far less."""
 _SLOW_SECONDS = 3_600
 """The read timeout for statements that scan a table."""
+_DRIVERS = {
+    "postgresql": "postgresql+psycopg",
+    **dict.fromkeys(("mysql", "mariadb", "mariadb+pymysql"), "mysql+pymysql"),  # this dialect detects MariaDB
+}
 _migrating = threading.Lock()
 """Alembic uses module-level state, so a process can run only one migration at a time."""
 
@@ -42,7 +47,7 @@ def create(
         url: The database URL.
         shown_url: The URL without its password.
         scripts: The Alembic script directory, possibly inside a wheel; defaults to the session store's.
-        lock: The PostgreSQL advisory lock key for this schema's migrations.
+        lock: The lock key for this schema's migrations.
 
     Raises:
         StoreUrlError: The URL is invalid, or its driver is not installed.
@@ -50,9 +55,9 @@ def create(
     """
     try:
         parsed = parse_url(url)
-        engine = _sqlite(parsed) if parsed.drivername == "sqlite" else postgresql(parsed)
+        engine = _sqlite(parsed) if parsed.drivername == "sqlite" else server(parsed)
     except ModuleNotFoundError as error:
-        raise StoreUrlError(f"{shown_url} needs {error.name}: install sluicemq[postgresql]") from error
+        raise StoreUrlError(missing_driver(shown_url, error)) from error
     except (exc.ArgumentError, ValueError) as error:
         raise StoreUrlError(f"invalid store URL {shown_url}: {error}") from error
     try:
@@ -64,13 +69,19 @@ def create(
 
 
 def parse_url(url: str) -> URL:
-    """Parse a database URL, selecting psycopg for PostgreSQL.
+    """Parse a database URL, selecting psycopg for PostgreSQL and PyMySQL for MySQL and MariaDB.
 
     Raises:
         ArgumentError, ValueError: The URL is invalid.
     """
     parsed = make_url(url)
-    return parsed.set(drivername="postgresql+psycopg") if parsed.drivername == "postgresql" else parsed
+    return parsed.set(drivername=_DRIVERS.get(parsed.drivername, parsed.drivername))
+
+
+def missing_driver(shown_url: str, error: ModuleNotFoundError) -> str:
+    """The message for a driver that is not installed."""
+    extra = "postgresql" if shown_url.startswith("postgresql") else "mysql"
+    return f"{shown_url} needs {error.name}: install sluicemq[{extra}]"
 
 
 def _sqlite(url: URL) -> Engine:
@@ -92,7 +103,7 @@ def reading(engine: Engine) -> Engine:
 def writing(engine: Engine) -> Engine:
     """The engine for transactions serialized by a lock. SQLite takes its write lock at BEGIN.
 
-    PostgreSQL uses READ COMMITTED, so that a transaction sees the changes of the one it waited for.
+    A server uses READ COMMITTED, so that a transaction sees the changes of the one it waited for.
     """
     if engine.dialect.name == "sqlite":
         return engine.execution_options(sluicemq_begin="BEGIN IMMEDIATE")
@@ -110,7 +121,9 @@ def begin_slow(engine: Engine) -> Iterator[Connection]:
     """Begin a transaction whose duration grows with the tables, and which the socket timeout must not cut short."""
     with engine.begin() as connection:
         if engine.dialect.name != "postgresql":
-            yield connection
+            is_mysql = engine.dialect.name == "mysql"
+            with mysql.read_timeout(connection, _SLOW_SECONDS) if is_mysql else nullcontext():
+                yield connection
             return
         connection.exec_driver_sql("SET LOCAL lock_timeout = 0")
         driver: Any = connection.connection.driver_connection
@@ -135,21 +148,24 @@ def misconfiguration(engine: Engine, shown_url: str) -> str | None:
     )
 
 
-def postgresql(url: URL, **options: Any) -> Engine:
-    """An engine on PostgreSQL; `options` are `create_engine`'s.
+def server(url: URL, **options: Any) -> Engine:
+    """An engine on PostgreSQL or MySQL; `url` is from `parse_url`, and `options` are `create_engine`'s.
 
     Raises:
         ModuleNotFoundError: The driver is not installed.
         ValueError: The URL's `socket_timeout` is invalid.
     """
-    from stores.postgresql import connect  # psycopg is optional
-
     seconds = str(url.query.get("socket_timeout", _SOCKET_TIMEOUT))
     if not seconds.isdecimal() or not int(seconds):
         raise ValueError("socket_timeout must be a whole number of seconds, at least 1")
     url = url.difference_update_query(["socket_timeout"])
     # Pre-ping, since a server restart breaks pooled connections.
-    engine = create_engine(url, pool_pre_ping=True, pool_timeout=_WAIT_SECONDS, **options)
+    options |= {"pool_pre_ping": True, "pool_timeout": _WAIT_SECONDS}
+    if url.get_backend_name() == "mysql":
+        return mysql.create(url, int(seconds), **options)
+    from stores.postgresql import connect  # psycopg is optional
+
+    engine = create_engine(url, **options)
 
     @event.listens_for(engine, "do_connect")
     def connect_timed(_dialect: Any, _record: Any, arguments: Any, parameters: Any) -> Any:
@@ -201,10 +217,11 @@ def migrate(engine: Engine, scripts: Traversable, lock: int) -> None:
     Args:
         engine: The database.
         scripts: The Alembic script directory, possibly inside a wheel.
-        lock: The PostgreSQL advisory lock key for this schema's migrations.
+        lock: The lock key for this schema's migrations.
     """
     config = Config()
-    with _migrating, _in_folder(scripts) as folder, begin_slow(writing(engine)) as connection:
+    named = mysql.named_lock(engine, lock, _SLOW_SECONDS) if engine.dialect.name == "mysql" else nullcontext()
+    with _migrating, named, _in_folder(scripts) as folder, begin_slow(writing(engine)) as connection:
         config.set_main_option("script_location", str(folder))
         if engine.dialect.name == "postgresql":
             connection.execute(text("SELECT pg_advisory_xact_lock(:lock)"), {"lock": lock})

@@ -22,7 +22,7 @@ if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
 _OPTION: Any = typer.Option(
     "--database",
     envvar="SLUICEMQ_DATABASE",
-    help="Identity database: sqlite:///FILE or postgresql://USER@HOST/DATABASE."
+    help="Identity database: sqlite:///FILE, postgresql://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE."
     " Use the environment variable if the URL has a password.",
     show_default=False,
 )

@@ -100,7 +100,7 @@ def up(
         typer.Option(
             envvar="SLUICEMQ_MESSAGE_STORE",
             metavar="URL",
-            help="Store acknowledged QoS 1 and 2 messages in this SQLite or PostgreSQL database.",
+            help="Store acknowledged QoS 1 and 2 messages in this SQLite, PostgreSQL or MySQL database.",
         ),
     ] = None,
     statistics: Annotated[bool, typer.Option(help="Store gateway statistics in SQL, for charts.")] = True,

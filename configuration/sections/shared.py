@@ -26,11 +26,11 @@ class SharedSection(Section):
     topic_config: Annotated[str, Env(separator=";", clearable=True)] = ""
     """Overrides of Kafka topic settings, separated by `;`."""
     database: Annotated[SecretStr | None, Env(security=True)] = None
-    """URL of the identity database: `sqlite:///file` or `postgresql://user:password@host/database`."""
+    """URL of the identity database: `sqlite:///file`, `postgresql://user:password@host/database` or `mysql://…`."""
     store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
     """URL of the session store, for its sink, the administration and `up`."""
     message_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
-    """URL of the message store (SQLite or PostgreSQL)."""
+    """URL of the message store (SQLite, PostgreSQL, MySQL or MariaDB)."""
     statistics_store: Annotated[str | None, Env(clearable=True), Field(repr=False)] = None
     """URL of the statistics store (SQLite or PostgreSQL). All stores may share a database."""
     metrics_listen: Annotated[OptionalAddress, Env(key="listen_metrics")] = None

@@ -17,7 +17,7 @@ from stores import stored_headers
 from stores.log_positions import LogDatabase
 from stores.messages.tables import MESSAGES, POSITIONS, TOPICS
 
-_MIGRATION_LOCK = 0x51_3E  # PostgreSQL advisory lock key; arbitrary, but the same in every process
+_MIGRATION_LOCK = 0x51_3E  # arbitrary, but the same in every process
 _MAX_PARAMETERS = 500
 """Parameters per statement; databases allow only a few thousand."""
 _PREFIX_LENGTH = 1_000
@@ -81,7 +81,9 @@ class MessageStore:
 
     def __init__(self, url: str) -> None:
         """Open the database; see `LogDatabase`."""
-        self._database = LogDatabase(url, files("stores.messages.migrations"), _MIGRATION_LOCK, POSITIONS)
+        self._database = LogDatabase(
+            url, files("stores.messages.migrations"), _MIGRATION_LOCK, POSITIONS, supports_mysql=True
+        )
         self.positions = self._database.positions
         self.misconfiguration = self._database.misconfiguration
         self.close = self._database.close

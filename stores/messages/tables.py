@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from sqlalchemy import BigInteger, Column, Index, Integer, LargeBinary, MetaData, SmallInteger, Table, Text
+from sqlalchemy import BigInteger, Column, Index, Integer, MetaData, SmallInteger, Table
 
 from stores.log_positions import positions_table
+from stores.sql_types import BYTES, TEXT
 
 METADATA = MetaData()
 
@@ -13,7 +14,7 @@ TOPICS = Table(
     "message_topic",
     METADATA,
     Column("id", BigInteger().with_variant(Integer, "sqlite"), primary_key=True, autoincrement=True),
-    Column("topic", Text, nullable=False, unique=True),  # on PostgreSQL by a hash index, for any length
+    Column("topic", TEXT, nullable=False, unique=True),  # on a server by its hash, for any length
     Column("last_offset", BigInteger, nullable=False),
 )
 """The last offset of each MQTT topic. Rows outlive the messages, so offsets are never reused."""
@@ -26,8 +27,8 @@ MESSAGES = Table(
     Column("kafka_partition", Integer, nullable=False),
     Column("kafka_offset", BigInteger, nullable=False),
     Column("qos", SmallInteger, nullable=False),
-    Column("client_id", Text, nullable=False),
-    Column("headers", Text, nullable=False),
-    Column("payload", LargeBinary, nullable=False),
+    Column("client_id", TEXT, nullable=False),
+    Column("headers", TEXT, nullable=False),
+    Column("payload", BYTES, nullable=False),
     Index("message_at", "at_ms"),
 )

@@ -1,4 +1,4 @@
-"""Identity database fixtures on SQLite and PostgreSQL."""
+"""Identity database fixtures on SQLite, PostgreSQL and MariaDB."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def database(tmp_path: Path, open_it: Callable[[str], Database]) -> Database:
     return open_it(f"sqlite:///{tmp_path}/identity.db")
 
 
-@pytest.fixture(scope="session", params=["sqlite", "postgresql"])
+@pytest.fixture(scope="session", params=["sqlite", "postgresql", "mariadb"])
 def server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
     """Each kind of database server in turn."""
     with running(request.param) as server:

@@ -13,13 +13,15 @@ from pathlib import Path
 import pytest
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
-from sqlalchemy import create_engine, make_url
+from sqlalchemy import create_engine
 
 from identity.database import Database, Group, open_database
 from identity.engine import shown
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from identity.models import Model
 from stores import open_store
+from stores.messages import MessageStore
+from stores.sql_engine import parse_url
 from tests.stores.servers import StoreServer, free_port
 
 SECRET = "s3cr"
@@ -47,7 +49,8 @@ def test_no_password_is_shown(url: str, without: str) -> None:
     [
         ("", "must begin with sqlite:/// or postgresql://"),
         ("s3cr", "must begin with"),
-        ("mysql://me:s3cr@h/db", "must begin with"),
+        ("oracle://me:s3cr@h/db", "must begin with"),
+        ("mysql://me:s3cr@h", "invalid database URL"),
         ("sqlite://", r"needs a file: use a URL such as sqlite:///identity\.db"),
         ("sqlite:///:memory:", "needs a file"),
         (
@@ -71,11 +74,12 @@ def test_an_invalid_url_is_rejected(url: str, said: str) -> None:
     assert caught.value.__cause__ is None or SECRET not in str(caught.value.__cause__)
 
 
-def test_an_unreachable_server_is_reported_without_the_password() -> None:
+@pytest.mark.parametrize("scheme", ["postgresql", "mysql", "mariadb"])
+def test_an_unreachable_server_is_reported_without_the_password(scheme: str) -> None:
     with pytest.raises(
-        DatabaseUnavailableError, match=r"postgresql://me:\*\*\*@127.0.0.1.*cannot be used"
+        DatabaseUnavailableError, match=rf"{scheme}://me:\*\*\*@127.0.0.1.*cannot be used"
     ) as caught:
-        open_database(f"postgresql://me:{SECRET}@127.0.0.1:{free_port()}/db")
+        open_database(f"{scheme}://me:{SECRET}@127.0.0.1:{free_port()}/db")
     assert "\n" not in str(caught.value)
     assert SECRET not in str(caught.value)
 
@@ -163,23 +167,21 @@ def test_a_visible_revision_implies_a_visible_change(both: Database) -> None:
 def test_migrations_match_the_models(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     url = server.fresh()["url"]
     open_it(url)
-    parsed = make_url(url)
-    engine = create_engine(
-        parsed.set(drivername="postgresql+psycopg") if parsed.drivername == "postgresql" else parsed
-    )
+    engine = create_engine(parse_url(url))
     with engine.connect() as connection:
         context = MigrationContext.configure(connection, opts={"version_table": "identity_version"})
         assert compare_metadata(context, Model.metadata) == []
     engine.dispose()
 
 
-def test_a_store_of_sessions_may_be_in_the_same_database(
+def test_another_store_may_be_in_the_same_database(
     server: StoreServer, open_it: Callable[[str], Database]
 ) -> None:
     url = server.fresh()["url"]
-    open_store(url).close()
+    other = MessageStore if url.startswith("mysql") else open_store
+    other(url).close()
     database = open_it(url)
-    open_store(url).close()
+    other(url).close()
     assert database.revisions()
 
 

@@ -1,4 +1,4 @@
-"""The repositories, on SQLite and on PostgreSQL."""
+"""The repositories, on each kind of database."""
 
 from __future__ import annotations
 
@@ -43,6 +43,18 @@ ALL_KINDS: list[Credentials] = [
 @pytest.fixture
 def credentials(both: Database) -> StoredCredentials:
     return StoredCredentials(both)
+
+
+def test_similar_names_are_distinct(both: Database, credentials: StoredCredentials) -> None:
+    names = ["a", "A", "a ", "ä", "😀", "😁"]
+    for name in names:
+        credentials.add(BasicCredentials(name=name, client_id=name))
+    for name in names:
+        assert credentials.get(name).client_id == name
+        assert [one.name for one in credentials.basic(name, None)[1]] == [name]
+    users = Users(both)
+    users.add("ann", "password")
+    assert users.authenticate("ANN", "password") is users.authenticate("ann ", "password") is None
 
 
 class TestCredentials:

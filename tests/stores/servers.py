@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import itertools
 import os
 import shutil
@@ -14,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
+import pymysql
 import pytest
 import redis
 
@@ -151,9 +153,50 @@ def postgres_programs():
     return Path(initdb).resolve().parent
 
 
+class MariaDbServer:
+    """A MariaDB server on a socket in its own folder. Its default character set is Latin-1, and ignores case."""
+
+    def __init__(self, folder: Path) -> None:
+        """A server whose files are in `folder`. Skips the test if MariaDB is not installed."""
+        self._program = shutil.which("mariadbd") or shutil.which("/usr/sbin/mariadbd")
+        if self._program is None:
+            pytest.skip("MariaDB is not installed (Debian: apt-get install mariadb-server)")
+        self._folder, self._socket = folder, folder / "socket"
+        self.process: subprocess.Popen[bytes] | None = None
+
+    def fresh(self) -> dict[str, Any]:
+        """A database of its own."""
+        name = f"test{next(_numbers)}"
+        with pymysql.connect(unix_socket=str(self._socket), user="root") as connection:
+            connection.query(f"CREATE DATABASE {name} CHARACTER SET latin1")
+        return {"url": f"mysql://root@localhost/{name}?unix_socket={self._socket}"}
+
+    def start(self) -> None:
+        """Start the server and wait until it responds."""
+        options = [f"--datadir={self._folder}", f"--socket={self._socket}", f"--user={getpass.getuser()}"]
+        options += ["--skip-networking", "--skip-grant-tables", "--innodb-log-file-size=16M", "--sql-mode="]
+        options += ["--innodb-flush-log-at-trx-commit=0", "--debug-no-sync", "--log-error=server.log"]
+        self.process = subprocess.Popen([self._program, "--no-defaults", *options])
+        eventually(self._answers)
+
+    def _answers(self) -> bool:
+        assert self.process.poll() is None, (self._folder / "server.log").read_text()
+        try:
+            pymysql.connect(unix_socket=str(self._socket), user="root").close()
+        except pymysql.OperationalError:
+            return False
+        return True
+
+    def stop(self) -> None:
+        """Stop the server."""
+        if self.process is not None:
+            self.process.terminate()
+            self.process.wait()
+
+
 @contextmanager
 def running(kind: str) -> Iterator[StoreServer]:
-    """A server of a kind: redis, cluster, sqlite or postgresql."""
+    """A server of a kind: redis, cluster, sqlite, postgresql or mariadb."""
     # Not pytest's folder: only its owner may enter that, and PostgreSQL never runs as root.
     root = Path(tempfile.mkdtemp(prefix="store-"))
     root.chmod(0o755)
@@ -164,6 +207,7 @@ def running(kind: str) -> Iterator[StoreServer]:
         "cluster": lambda: ValkeyServer(folder, cluster=True),
         "sqlite": lambda: SqliteFiles(folder),
         "postgresql": lambda: PostgresServer(folder),
+        "mariadb": lambda: MariaDbServer(folder),
     }
     server = make[kind]()
     try:

@@ -6,6 +6,8 @@ Revision ID: 0001
 import sqlalchemy as sa
 from alembic import op
 
+from stores.sql_types import KEY, TEXT
+
 revision = "0001"
 down_revision = None
 branch_labels = None
@@ -21,7 +23,7 @@ def _id() -> sa.Column[int]:
 
 
 def _text(name: str, *, nullable: bool = False, unique: bool = False) -> sa.Column[str]:
-    return sa.Column(name, sa.Text, nullable=nullable, unique=unique)
+    return sa.Column(name, KEY if unique else TEXT, nullable=nullable, unique=unique)
 
 
 def _number(name: str, *, nullable: bool = False) -> sa.Column[int]:
@@ -33,7 +35,7 @@ def _credentials() -> None:
         "mqtt_credentials",
         _id(),
         _text("name", unique=True),
-        _text("kind"),
+        sa.Column("kind", KEY, nullable=False),
         _text("client_type"),
         _text("lookup_key", unique=True),
         _text("client_id", nullable=True),
@@ -65,20 +67,20 @@ def _users() -> None:
 def upgrade() -> None:
     """Create the tables, without a default user."""
     revisions = op.create_table(
-        "identity_revision", sa.Column("table_group", sa.Text, primary_key=True), _number("revision")
+        "identity_revision", sa.Column("table_group", KEY, primary_key=True), _number("revision")
     )
     op.bulk_insert(revisions, [{"table_group": group, "revision": 0} for group in _GROUPS])
     _credentials()
     _users()
     op.create_table(
         "shared_subscription",
-        sa.Column("filter_key", sa.Text, primary_key=True),
+        sa.Column("filter_key", KEY, primary_key=True),
         _text("filter"),
         _number("partitions"),
     )
     op.create_table(
         "blocked_client",
-        sa.Column("entry_key", sa.Text, primary_key=True),
+        sa.Column("entry_key", KEY, primary_key=True),
         _text("subject"),
         _text("value"),
         sa.Column("is_pattern", sa.Boolean, nullable=False),
@@ -88,7 +90,7 @@ def upgrade() -> None:
     )
     op.create_table(
         "unauthorized_client",
-        sa.Column("client_key", sa.Text, primary_key=True),
+        sa.Column("client_key", KEY, primary_key=True),
         _text("client_id"),
         _text("address"),
         _text("username", nullable=True),

@@ -6,13 +6,15 @@ Revision ID: 0003
 import sqlalchemy as sa
 from alembic import op
 
+from stores.sql_types import KEY, TEXT
+
 revision = "0003"
 down_revision = "0002"
 branch_labels = None
 depends_on = None
 
 _REVISIONS = sa.table(
-    "identity_revision", sa.column("table_group", sa.Text), sa.column("revision", sa.BigInteger)
+    "identity_revision", sa.column("table_group", TEXT), sa.column("revision", sa.BigInteger)
 )
 
 
@@ -20,8 +22,8 @@ def upgrade() -> None:
     """Create an empty table, so gateways keep using their local configuration."""
     op.create_table(
         "authentication_choice",
-        sa.Column("part", sa.Text, primary_key=True),
-        sa.Column("value", sa.Text, nullable=False),
+        sa.Column("part", KEY, primary_key=True),
+        sa.Column("value", TEXT, nullable=False),
     )
     op.bulk_insert(_REVISIONS, [{"table_group": "authentication", "revision": 0}])
 

@@ -239,7 +239,7 @@ def test_the_database_is_private_and_errors_hide_its_password(sluicemq: Command,
     for url, status in (
         (f"postgresql://me:{SECRET}@127.0.0.1:1/db", 1),
         (f"postgresql://me:{SECRET}@h:x/db", 2),
-        (f"mysql://me:{SECRET}@h/db", 2),
+        (f"oracle://me:{SECRET}@h/db", 2),
     ):
         error = sluicemq.fails("credentials", "list", "--database", url, status=status)
         assert SECRET not in error

@@ -1,4 +1,4 @@
-"""The message store on SQLite and PostgreSQL: numbers by topic, ranges, and each message once."""
+"""The message store on each kind of database: numbers by topic, ranges, and each message once."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from stores.messages import ArrivedMessage, MessageRange, MessageStore
 from tests.stores.servers import StoreServer, running
 
 
-@pytest.fixture(scope="module", params=["sqlite", "postgresql"])
+@pytest.fixture(scope="module", params=["sqlite", "postgresql", "mariadb"])
 def sql_server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
     with running(request.param) as server:
         yield server
@@ -81,6 +81,21 @@ def test_many_topics_of_a_filter(store: MessageStore) -> None:
     found = offsets(store, "fleet_%/+/x", limit=2_000)
     assert [payload for *_, payload in found] == [b"%d" % offset for offset in range(1_200)]
     assert offsets(store, "fleet_%/7/#") == [("fleet_%/7/x", 1, b"7")]
+
+
+def test_similar_topics_are_distinct(store: MessageStore) -> None:
+    long = "".join(chr(0x4E00 + number * 7919 % 20_000) for number in range(21_000))
+    topics = ["a/b", "A/b", "a/b ", "ä/b", "a/😀", "a/😁", "a/\\", f"{long}a", f"{long}A"]
+    store.write(0, None, 100, [message(offset, topic) for offset, topic in enumerate(topics)])
+    for offset, topic in enumerate(topics):
+        assert offsets(store, topic) == offsets(store, f"{topic}/#") == [(topic, 1, b"%d" % offset)]
+
+
+def test_large_values_are_stored_whole(store: MessageStore) -> None:
+    payload, client_id, headers = bytes(range(256)) * 8_192, "😀" * 16_000, [("k", b"\xff" * 65_535)]
+    store.write(0, None, 1, [ArrivedMessage(0, 0, "t", client_id, 1, headers, payload)])
+    (found,) = store.find(MessageRange("t"))
+    assert (found.payload, found.client_id, found.headers) == (payload, client_id, headers)
 
 
 def test_leading_wildcards_do_not_match_dollar_topics(store: MessageStore) -> None:
