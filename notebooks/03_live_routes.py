@@ -21,35 +21,26 @@ import asyncio
 import json
 import os
 
-from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
+import sluicemq.spark as mqtt
 from admin.demo.client import Client
-from admin.stack.jars import connector_jars
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
 from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaConnection
 from kafkaio.spark import spark_options
-from routing.connection_options import connection_options
-from routing.sources import register_sources
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 kafka = KafkaConnection.load(stack["kafka"], stack.get("kafka_config"))
 topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
+cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 first, last = stack["mqtt"][0], stack["mqtt"][-1]
 stack["mqtt"]
 
 # %%
-spark = (
-    SparkSession.builder.master("local[2]")
-    .config("spark.ui.enabled", "false")
-    .config("spark.jars", ",".join(map(str, connector_jars())))
-    .config("spark.sql.shuffle.partitions", "2")
-    .getOrCreate()
-)
+spark = mqtt.session(config={"spark.master": "local[2]"})
 spark.sparkContext.setLogLevel("ERROR")
-register_sources(spark)
 
 # %% [markdown]
 # ## Subscribe
@@ -77,9 +68,7 @@ clients = [
 # Each query reads the current table. A row is a filter and a gateway, so clients with the same filter would share one.
 
 # %%
-routes = (
-    spark.read.format("mqtt_routes").options(**connection_options(kafka), topic_prefix=topics.prefix).load()
-)
+routes = mqtt.routes(spark, **cluster)
 ours = routes.where(F.col("route_key").startswith("notebook/"))
 ours.select("route_key", "shape", "kind", "node", "table_version").show(truncate=False)
 

@@ -21,30 +21,19 @@ import asyncio
 import json
 import os
 
-from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
+import sluicemq.spark as mqtt
 from admin.demo.client import Client
-from admin.stack.jars import connector_jars
-from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import Connect, Subscription
-from routing.replay.replay import Replay
-from routing.sources import register_sources
-from routing.transforms.messages import read_messages
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
+cluster = {name: stack.get(name) for name in ("kafka", "kafka_config", "topic_prefix")}
 gateway = stack["mqtt"][0]
 
 # %%
-spark = (
-    SparkSession.builder.master("local[2]")
-    .config("spark.ui.enabled", "false")
-    .config("spark.jars", ",".join(map(str, connector_jars())))
-    .config("spark.sql.shuffle.partitions", "2")
-    .getOrCreate()
-)
+spark = mqtt.session(config={"spark.master": "local[2]"})
 spark.sparkContext.setLogLevel("ERROR")
-register_sources(spark)
 
 # %% [markdown]
 # ## Sample traffic
@@ -67,8 +56,7 @@ sorted(message.topic for message in received)
 # `messages` returns a range of Kafka records, and `read_messages` gives them typed columns.
 
 # %%
-topics = KafkaTopics(stack.get("topic_prefix", "tbmq"))
-replay = Replay(spark, stack["kafka"], topics, kafka_config=stack.get("kafka_config"))
+replay = mqtt.replay(spark, **cluster)
 records = replay.messages().where(F.col("key").cast("string").startswith("replay/"))
 columns = [
     "partition",
@@ -79,7 +67,7 @@ columns = [
     "client_id",
     "published_at",
 ]
-read_messages(records).select(*columns).orderBy("published_at").show(truncate=False)
+mqtt.read_messages(records).select(*columns).orderBy("published_at").show(truncate=False)
 
 # %% [markdown]
 # ## Who received them, and why
@@ -107,7 +95,7 @@ replay.explain(records, changed).select(*why).orderBy("topic").show(truncate=Fal
 # These are the records that the router would write, under a topic prefix that no gateway reads.
 
 # %%
-routed = replay.route(records, changed, KafkaTopics("what-if"))
+routed = replay.route(records, changed, "what-if")
 routed.select("topic", F.col("value").cast("string")).show(truncate=False)
 
 # %%

@@ -1,4 +1,4 @@
-"""The options `kafka` and `kafka_config` of the Python data sources.
+"""The options that the Python data sources share.
 
 Options appear in plans, so they hold only the path of the client properties. Spark creates a reader on the driver's
 host and pickles it, with the loaded connection, to the executors, which therefore need no file.
@@ -6,12 +6,26 @@ host and pickles it, with the loaded connection, to the executors, which therefo
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import difflib
+from collections.abc import Collection, Mapping
 
 from kafkaio import Kafka, KafkaConnection
 from kafkaio.connection import resolve
 from kafkaio.errors import KafkaConfigError
 from kafkaio.preflight import check_access
+
+_SHARED = ("kafka", "kafka_config", "topic_prefix", "check_access")
+_SPARKS_OWN = ("checkpointlocation", "queryname")
+
+
+def check_options(options: Mapping[str, str], source: str, own: Collection[str]) -> None:
+    """Raise `ValueError` for an option that is neither shared nor one of the source's own."""
+    known = [*_SHARED, *own]
+    for name in options:
+        if name.lower() not in (*known, *_SPARKS_OWN):
+            close = difflib.get_close_matches(name.lower(), known, 1)
+            hint = f"did you mean {close[0]!r}? Its" if close else "its"
+            raise ValueError(f"{source} has no option {name!r}: {hint} options are {', '.join(known)}")
 
 
 def connection_options(kafka: Kafka) -> dict[str, str]:

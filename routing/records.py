@@ -54,6 +54,15 @@ def stream_publishes(
         bounded: Whether to limit each batch, which real-time mode does not allow.
         offsets: Where to begin, for all partitions, if there is no checkpoint yet; None: at the beginning.
     """
+    return (
+        spark.readStream.format("kafka").options(**stream_options(bootstrap, topics, bounded, offsets)).load()
+    )
+
+
+def stream_options(
+    bootstrap: Kafka, topics: KafkaTopics, bounded: bool, offsets: Mapping[int, int] | None
+) -> dict[str, str]:
+    """The source options of `stream_publishes`."""
     options = source_options(bootstrap, topics)
     if offsets is not None:
         options["startingOffsets"] = json.dumps({topics.publishes: offsets})
@@ -64,7 +73,7 @@ def stream_publishes(
     options["fetchOffset.retryIntervalMs"] = "100"
     if bounded:
         options["maxOffsetsPerTrigger"] = str(OFFSETS_PER_BATCH)
-    return spark.readStream.format("kafka").options(**options).load()
+    return options
 
 
 def sink_options(bootstrap: Kafka) -> dict[str, str]:

@@ -31,6 +31,7 @@ from bench.benches.retained import measure_retained
 from bench.benches.router import measure_router
 from bench.benches.router_failover import measure_router_failover, measure_router_failover_large
 from bench.benches.routes import measure_routes
+from bench.benches.source import measure_source
 from bench.benches.spool import measure_spool
 from bench.benches.stack import measure_stack
 from bench.benches.triggers import measure_triggers
@@ -59,6 +60,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "routes": measure_routes,
     "archive": measure_archive,
     "replay": measure_replay,
+    "source": measure_source,
     "offline": measure_offline,
     "aged-logs": measure_aged_logs,
     "edge-start": measure_edge_start,

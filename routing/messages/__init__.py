@@ -1,8 +1,6 @@
-"""The data source `mqtt_messages`: `tbmq.msg.all` with the headers as typed columns.
+"""MQTT messages as a DataFrame: read from `tbmq.msg.all`, written to `tbmq.msg.inbox`.
 
-datasource   the Spark interface
-rows         decodes a record into a row
-
-Rows pass through Python. For large ranges or streams, use `routing.transforms.messages.read_messages`, which builds the
-same columns from Spark's Kafka source with native expressions (docs/adr/0031-replay.md).
+filters, selection, publishing      native expressions, for `sluicemq.spark`
+datasource, readers, rows, writer   the data source `mqtt_messages`, which runs Python but needs no connector
+inbox                               what both writers check first
 """

@@ -10,28 +10,42 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
-from pyspark.sql.types import StructType
+from pyspark.sql.datasource import (
+    DataSource,
+    DataSourceReader,
+    DataSourceStreamReader,
+    DataSourceStreamWriter,
+    DataSourceWriter,
+    InputPartition,
+)
+from pyspark.sql.types import BinaryType, NullType, StringType, StructType
 
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import MESSAGES_TABLE_DDL
 from kafkaio import Kafka
-from routing.connection_options import load_connection
+from routing.connection_options import check_options, load_connection
+from routing.messages.filters import NamedFilter
+from routing.messages.inbox import check_inbox, published_columns
+from routing.messages.writer import BatchInboxWriter, StreamInboxWriter
 from routing.moments import EARLIEST, LATEST, Moment
+from routing.routes.kafka import RouteLog
+from routing.routes.log_stream import LogPart
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
 
 
 class MqttMessages(DataSource):
-    """All messages that were published in a range of `tbmq.msg.all`.
+    """Reads published messages, as a batch or a stream, and publishes rows.
 
     Options:
         kafka: Bootstrap servers; by default those in `kafka_config`.
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
-        check_access: `false` skips the check of credentials and ACLs.
+        check_access: `false` skips a reader's check of credentials and ACLs.
         topic_prefix: The Kafka topic prefix; by default `tbmq`.
-        start, end: Log positions (routing.moments); by default earliest and latest.
+        topic: Read only messages that match this MQTT filter; by default all, including `$SYS`.
+        start, end: Log positions (routing.moments); by default earliest and latest. A stream starts at latest.
+        qos, retain: For written rows without their own; by default 0 and false.
     """
 
     @classmethod
@@ -41,27 +55,81 @@ class MqttMessages(DataSource):
 
     def schema(self) -> str:
         """contracts.message_table."""
+        check_options(self.options, self.name(), ("topic", "start", "end"))
+        self._filter()
         return MESSAGES_TABLE_DDL
 
     def reader(self, schema: StructType) -> DataSourceReader:
         """A reader for the options given."""
-        topic = KafkaTopics(self.options.get("topic_prefix", DEFAULT_PREFIX)).publishes
+        check_options(self.options, self.name(), ("topic", "start", "end"))
+        topic = self._topics.publishes
         return MqttMessagesReader(
             load_connection(self.options, self.name(), topic),
             topic,
             schema,
             Moment.parse(self.options.get("start", EARLIEST)),
             Moment.parse(self.options.get("end", LATEST)),
+            self._filter(),
+        )
+
+    def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
+        """A stream for the options given."""
+        from routing.messages.readers import MessagesStreamReader
+
+        check_options(self.options, f"a stream of {self.name()}", ("topic", "start"))
+        topic = self._topics.publishes
+        log = RouteLog(load_connection(self.options, self.name(), topic), topic)
+        return MessagesStreamReader(
+            log, Moment.parse(self.options.get("start", LATEST)), schema, self._filter()
+        )
+
+    def writer(self, schema: StructType, overwrite: bool) -> DataSourceWriter:
+        """A writer for the options given."""
+        if overwrite:
+            raise ValueError('published messages cannot be overwritten: use .mode("append")')
+        return BatchInboxWriter(*self._writer_arguments(schema))
+
+    def streamWriter(self, schema: StructType, overwrite: bool) -> DataSourceStreamWriter:  # noqa: ARG002, N802
+        """The same for a stream. In complete mode, each batch publishes all rows."""
+        return StreamInboxWriter(*self._writer_arguments(schema))
+
+    @property
+    def _topics(self) -> KafkaTopics:
+        return KafkaTopics(self.options.get("topic_prefix", DEFAULT_PREFIX))
+
+    def _filter(self) -> str | None:
+        if (text := self.options.get("topic")) is None:
+            return None
+        parsed = NamedFilter.parse(text)
+        if parsed.names:
+            raise ValueError(f"filter {text!r}: named wildcards need sluicemq.spark.read")
+        return parsed.filter
+
+    def _writer_arguments(self, schema: StructType) -> tuple[Kafka, str, dict[str, str], int, int, bool]:
+        check_options(self.options, f"a writer of {self.name()}", ("qos", "retain"))
+        fields = published_columns(schema)
+        if not isinstance(fields["payload"].dataType, StringType | BinaryType | NullType):
+            raise ValueError(
+                "the column payload must be binary or a string: use to_json, or sluicemq.spark.write"
+            )
+        qos, retain = self.options.get("qos", "0"), self.options.get("retain", "false").lower()
+        if qos not in ("0", "1", "2") or retain not in ("true", "false"):
+            raise ValueError(
+                f"the options qos and retain are {qos!r} and {retain!r}: use 0, 1 or 2, and true or false"
+            )
+        kafka = load_connection({**self.options, "check_access": "false"}, self.name(), self._topics.inbox)
+        columns = {name: field.name for name, field in fields.items()}
+        return (
+            kafka,
+            self._topics.inbox,
+            columns,
+            check_inbox(kafka, self._topics),
+            int(qos),
+            retain == "true",
         )
 
 
-@dataclass
-class MessageRange(InputPartition):
-    """A range of one partition of `tbmq.msg.all`."""
-
-    partition: int
-    start: int
-    end: int
+MessageRange = LogPart
 
 
 @dataclass
@@ -73,25 +141,17 @@ class MqttMessagesReader(DataSourceReader):
     schema: StructType
     start: Moment
     end: Moment
+    filter: str | None = None
 
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
-        from routing.routes.kafka import RouteLog
-
         log = RouteLog(self.bootstrap, self.topic)
         starts, ends = self.start.resolve(log), self.end.resolve(log)
-        return [MessageRange(number, starts[number], ends[number]) for number in starts]
+        return [LogPart(number, starts[number], ends[number]) for number in starts]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition."""
-        from pyspark.sql.pandas.types import to_arrow_schema
+        from routing.messages.readers import message_batches
 
-        from routing.messages.rows import message_rows
-        from routing.routes.kafka import RouteLog
-        from routing.routes.views import batches_of
-
-        assert isinstance(partition, MessageRange)  # noqa: S101 - narrows the type
-        rows = message_rows(
-            RouteLog(self.bootstrap, self.topic), partition.partition, partition.start, partition.end
-        )
-        return batches_of(rows, to_arrow_schema(self.schema, timezone="UTC"))
+        assert isinstance(partition, LogPart)  # noqa: S101 - narrows the type
+        return message_batches(RouteLog(self.bootstrap, self.topic), partition, self.schema, self.filter)

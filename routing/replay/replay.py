@@ -1,6 +1,6 @@
 """Replay for notebooks.
 
-replay = Replay(spark, "127.0.0.1:9092")
+replay = sluicemq.spark.replay(spark, kafka="127.0.0.1:9092")
 records = replay.messages("2026-11-29T10:00Z", "2026-11-29T11:00Z")
 table = replay.table(add=[{"client_id": "new", "filter": "city/+", "node": "gw1"}])
 replay.explain(records, table).show()
@@ -80,17 +80,18 @@ class Replay:
         return choose_table(self.spark, kafka, self.topics, as_of, assume(add, remove), is_part_enough)
 
     def route(
-        self, records: DataFrame, table: ChosenTable, into: KafkaTopics, in_band: bool = True
+        self, records: DataFrame, table: ChosenTable, into: KafkaTopics | str, in_band: bool = True
     ) -> DataFrame:
         """The records that the router would write, under another prefix: topic, key, value, headers.
 
         Args:
             records: The result of `messages`, or a subset.
             table: The result of `table`.
-            into: The destination topics; must not be those that gateways read.
+            into: The destination topics, or their prefix; must not be those that gateways read.
             in_band: Whether to apply in-band routes (see `replayed`).
         """
         given = replayed(records, table.assumed, in_band)
+        into = KafkaTopics(into) if isinstance(into, str) else into
         return route(
             given, table.routes, table.shapes, into, GENERATION, limits=SizeLimits(LARGEST_RECORD_BYTES)
         )

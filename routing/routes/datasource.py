@@ -21,7 +21,7 @@ from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from contracts.route_table import ROUTES_TABLE_DDL
 from kafkaio import Kafka
-from routing.connection_options import load_connection
+from routing.connection_options import check_options, load_connection
 from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.assumptions import Assumptions
 
@@ -36,6 +36,7 @@ VIEWS = {
 """The schema of each view."""
 SHAPES_SEPARATOR = ";"
 """Separates the entries of the option `shapes`."""
+_OPTIONS = ("view", "snapshot_dir", "shapes", "as_of", "assume", "incomplete", "start", "end")
 
 
 class MqttRoutes(DataSource):
@@ -62,6 +63,7 @@ class MqttRoutes(DataSource):
 
     def schema(self) -> str:
         """The schema of the selected view."""
+        check_options(self.options, self.name(), _OPTIONS)
         return VIEWS[self._view]
 
     def reader(self, schema: StructType) -> DataSourceReader:

@@ -26,6 +26,7 @@ ROOMS = (
     "routing",
     "stores",
     "sinks",
+    "sluicemq",
     "telemetry",
     "admin",
 )
@@ -49,7 +50,7 @@ def _runtime() -> list[Requirement]:
     extras = setup["options.extras_require"]
     texts = (
         setup["options"]["install_requires"],
-        *(extras[name] for name in ("spark", "embedded", "postgresql", "admin")),
+        *(extras[name] for name in ("spark", "embedded", "postgresql", "mysql", "admin")),
     )
     return _requirements("\n".join(texts))
 

@@ -14,13 +14,14 @@ from admin.cli.notebooks import FOLDER, STACK_VARIABLE, kernel_variables
 from admin.stack.embedded import Stack
 
 NOTEBOOKS = sorted(FOLDER.glob("*.py"))
-ON_A_STACK = {"03_live_routes", "04_replay_and_what_if", "05_latency_and_throughput"}
+ON_A_STACK = {"03_live_routes", "04_replay_and_what_if", "05_latency_and_throughput", "06_alerts"}
 SHOWN = {
     "01_messages": "header qos",
     "02_routing_step_by_step": "tbmq.msg.downlink.basic.gw2",
     "03_live_routes": "filter='notebook/city/+'",
     "04_replay_and_what_if": "|somebody",
     "05_latency_and_throughput": "'lost': 0",
+    "06_alerts": "alerts/san-francisco",
 }
 """Text that appears in a notebook's output only if it succeeded."""
 PATIENCE = 240

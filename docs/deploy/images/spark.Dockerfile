@@ -24,6 +24,7 @@ COPY edge/ edge/
 COPY identity/ identity/
 COPY routing/ routing/
 COPY sinks/ sinks/
+COPY sluicemq/ sluicemq/
 COPY stores/ stores/
 COPY kafkaio/ kafkaio/
 COPY telemetry/ telemetry/

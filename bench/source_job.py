@@ -1,0 +1,41 @@
+"""A Spark job that reads one backlog with `sluicemq.spark.read` and with Spark's plain Kafka source, in turn.
+
+Run by spark-submit (bench.benches.source); arguments: bootstrap, a folder, the file for the result, the Kafka topic
+prefix and the number of rounds.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+import sluicemq.spark as mqtt
+from bench.replay_job import timed
+from contracts.kafka_topics import KafkaTopics
+
+PLAIN, PLAIN_WITH_HEADERS = "plain Kafka read", "plain Kafka read with headers"
+BASIC, LEVELS, ALL = "topic, payload and time", "a + filter with a named level", "all columns"
+
+
+def main(bootstrap: str, _folder: str, output: str, prefix: str, rounds: str) -> None:
+    """Time each read; the first round is a warm-up."""
+    spark = mqtt.session("sluicemq-bench")
+    spark.sparkContext.setLogLevel("ERROR")
+    source = {"kafka.bootstrap.servers": bootstrap, "subscribe": KafkaTopics(prefix).publishes}
+    messages = mqtt.read(spark, kafka=bootstrap, topic_prefix=prefix)
+    named = mqtt.read(spark, "fleet/+device/state", kafka=bootstrap, topic_prefix=prefix)
+    reads = {
+        PLAIN: spark.read.format("kafka").options(**source).load(),
+        PLAIN_WITH_HEADERS: spark.read.format("kafka").options(**source, includeHeaders="true").load(),
+        BASIC: messages.select("topic", "payload", "event_time"),
+        LEVELS: named.select("device", "payload", "event_time"),
+        ALL: messages,
+    }
+    seconds = [{name: timed(frame) for name, frame in reads.items()} for _ in range(int(rounds) + 1)]
+    Path(output).write_text(json.dumps({name: [one[name] for one in seconds[1:]] for name in reads}))
+    spark.stop()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,131 @@
+"""Encodes rows as records of `tbmq.msg.inbox` with native expressions. writer.py does the same in Python."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
+from pyspark.sql import types as T  # noqa: N812 - the conventional alias
+
+from contracts import headers as h
+from contracts.delayed_record import DELAYED_PREFIX, MAX_DELAY
+from contracts.system_topics import SYSTEM_PREFIX
+from contracts.topics import EXCLUSIVE_PREFIX, MAX_TOPIC_BYTES
+from routing.columns.headers import header, header_bytes
+from routing.messages.inbox import COLUMNS, HIGHEST, published_columns
+
+REJECTION = "Cannot publish to "
+"""How the error of an invalid row begins."""
+
+_PAIRS = "array<struct<name:string,value:string>>"
+_RESERVED = "|".join(map(re.escape, (SYSTEM_PREFIX, EXCLUSIVE_PREFIX, DELAYED_PREFIX)))
+_DELAY = f"\\A{re.escape(DELAYED_PREFIX)}([0-9]{{1,10}})/"
+_SHOWN_CHARACTERS = 200
+
+
+def encode_messages(messages: DataFrame, qos: int, retain: bool, max_bytes: int) -> DataFrame:
+    """The columns of `COLUMNS` → key, value, headers. An invalid row fails its task with an error that shows its topic.
+
+    Args:
+        messages: One row per message.
+        qos: Replaces a missing or null `qos`.
+        retain: Replaces a missing or null `retain`.
+        max_bytes: The largest message.
+
+    Raises:
+        ValueError: A column is missing or has the wrong type, or `qos` is invalid.
+    """
+    if qos not in (0, 1, 2):
+        raise ValueError(f"qos is {qos!r}: use 0, 1 or 2")
+    given = _typed(messages, published_columns(messages.schema))
+    given["qos"] = F.coalesce(given.get("qos", F.lit(None)), F.lit(int(qos)))
+    given["retain"] = F.coalesce(given.get("retain", F.lit(None)), F.lit(bool(retain))).cast("int")
+    typed = messages.select(*(column.alias(name) for name, column in given.items()))
+    rows = typed.withColumn("headers", _headers(typed.columns))
+
+    problem = F.coalesce(*(F.when(~is_valid, why) for is_valid, why in _checks(typed.columns, max_bytes)))
+    # As JSON, so that control characters are escaped.
+    shown = F.regexp_replace(F.to_json(F.array(F.substring("topic", 1, _SHOWN_CHARACTERS))), "\\A.|.\\z", "")
+    error = F.raise_error(F.concat(F.lit(REJECTION), shown, F.lit(": "), problem))
+    key = F.when(problem.isNull(), F.col("topic")).otherwise(error)
+    return rows.select(key.alias("key"), F.col("payload").alias("value"), "headers")
+
+
+def _typed(messages: DataFrame, fields: Mapping[str, T.StructField]) -> dict[str, Column]:
+    columns = {name: messages[field.name] for name, field in fields.items()}
+    payload, kind = columns["payload"], fields["payload"].dataType
+    if isinstance(kind, T.StructType | T.MapType | T.ArrayType | T.VariantType):
+        payload = F.to_json(payload)
+    elif not isinstance(kind, T.BinaryType):
+        payload = payload.cast("string")
+    columns["payload"] = F.coalesce(payload.cast("binary"), F.lit(b""))
+    for name in columns.keys() & {"topic", "content_type", "response_topic"}:
+        columns[name] = columns[name].cast("string")
+    if (pairs := columns.get("user_properties")) is not None:
+        pairs = F.map_entries(pairs) if isinstance(fields["user_properties"].dataType, T.MapType) else pairs
+        columns["user_properties"] = F.coalesce(pairs.cast(_PAIRS), F.array().cast(_PAIRS))
+    return columns
+
+
+def _headers(columns: list[str]) -> Column:
+    """A header is named like its column, with a hyphen. Null values have none."""
+    plain = [
+        name for name in COLUMNS if name in columns and name not in ("topic", "payload", "user_properties")
+    ]
+    values = (F.col(name) if name == "correlation_data" else F.col(name).cast("string") for name in plain)
+    headers = F.array(
+        *(header(name.replace("_", "-"), value) for name, value in zip(plain, values, strict=True))
+    )
+    if plain != ["qos", "retain"]:  # a lambda disables code generation
+        headers = F.filter(headers, lambda one: one["value"].isNotNull())
+    if "user_properties" not in columns:
+        return headers
+    return F.concat(headers, F.transform("user_properties", _property_header))
+
+
+def _property_header(pair: Column) -> Column:
+    name = F.concat(F.lit(h.USER_PROPERTY), pair["name"])
+    return F.struct(name.alias("key"), pair["value"].cast("binary").alias("value"))
+
+
+def _checks(columns: list[str], max_bytes: int) -> Iterator[tuple[Column, Column]]:
+    """Conditions, each with the reason to give if it is false. Null counts as true."""
+    topic = F.col("topic")
+    delay = F.regexp_extract(topic, _DELAY, 1).try_cast("long")
+    target = F.when(delay <= MAX_DELAY, F.regexp_replace(topic, _DELAY, "")).otherwise(topic)
+    name_rule = f"must have 1 to {MAX_TOPIC_BYTES} bytes of UTF-8, without +, # or U+0000"
+    yield topic.isNotNull() & _is_topic(topic), F.lit(f"a topic {name_rule}")
+    yield (
+        ~topic.startswith("$") | ~target.rlike(f"\\A({_RESERVED}|\\z)"),
+        F.lit(f"the topic is reserved, or is not {DELAYED_PREFIX}<seconds up to {MAX_DELAY}>/<topic>"),
+    )
+    for name in sorted(HIGHEST.keys() & set(columns)):
+        why = F.concat(F.lit(f"{name} is "), F.col(name), F.lit(f"; use 0 to {HIGHEST[name]}"))
+        yield F.col(name).between(0, HIGHEST[name]), why
+    text_rule = f"must have at most {MAX_TOPIC_BYTES} bytes of UTF-8, without U+0000"
+    if "response_topic" in columns:
+        yield _is_topic(F.col("response_topic")), F.lit(f"response_topic {name_rule}")
+    if "content_type" in columns:
+        yield _is_text(F.col("content_type")), F.lit(f"content_type {text_rule}")
+    if "correlation_data" in columns:
+        fits = F.octet_length("correlation_data") <= MAX_TOPIC_BYTES
+        yield fits, F.lit(f"correlation_data must have at most {MAX_TOPIC_BYTES} bytes")
+    size = F.octet_length(topic) + F.octet_length("payload")
+    if "user_properties" in columns:
+        are_texts = F.forall("user_properties", lambda pair: _is_text(pair["name"]) & _is_text(pair["value"]))
+        yield F.coalesce(are_texts, F.lit(False)), F.lit(f"a user property must not be null, and {text_rule}")
+        size += header_bytes(F.col("headers"))
+    yield (
+        size <= max_bytes,
+        F.concat(F.lit("it has "), size, F.lit(f" bytes, and the packet limit is {max_bytes}")),
+    )
+
+
+def _is_text(text: Column) -> Column:
+    return (F.octet_length(text) <= MAX_TOPIC_BYTES) & F.is_valid_utf8(text) & ~text.contains("\0")
+
+
+def _is_topic(topic: Column) -> Column:
+    return _is_text(topic) & (topic != "") & ~topic.contains("+") & ~topic.contains("#")
