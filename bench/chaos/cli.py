@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 import tempfile
@@ -29,6 +30,8 @@ from contracts.kafka_topics import DEFAULT_PREFIX
 
 BATCH_SECONDS = 20
 """The router's rollover interval: short, so that faults coincide with rollovers."""
+_JVM_OPTIONS = "-XX:TieredStopAtLevel=1"
+"""The JVMs restart too often for the C2 compiler to pay off, and on two cores it takes half of their CPU time."""
 
 app = typer.Typer(add_completion=False)
 
@@ -135,4 +138,5 @@ def _show(outcome: Outcome, console: Console) -> None:
 
 def main() -> None:
     """Run the command."""
+    os.environ.setdefault("JAVA_TOOL_OPTIONS", _JVM_OPTIONS)
     app(prog_name="python -m bench.chaos")
