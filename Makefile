@@ -46,10 +46,10 @@ docs: $(INSTALLED) ## Regenerate the settings and CLI references
 conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement and its tests
 	$(BIN)/python -m pytest tests/conformance --write-conformance
 
-screenshots: $(INSTALLED) ## Update the web console screenshots in docs/console.md
-	$(BIN)/python -m pytest tests/admin/console/test_pictures.py --write-screenshots docs/console
+screenshots: $(INSTALLED) $(JARS) ## Retake the screenshots in docs/console, on a real stack
+	$(BIN)/python -m tools.screenshots docs/console
 
-demo: $(INSTALLED) $(JARS) ## Replay a real data set through two gateways and check every delivery
+demo: $(INSTALLED)-demo ## Replay a real data set through two gateways and check every delivery
 	@$(BIN)/sluicemq demo
 
 bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JSON and plots
@@ -58,14 +58,13 @@ bench: $(INSTALLED) $(JARS) ## Run the benchmarks and their baselines: table, JS
 chaos: $(INSTALLED) $(JARS) ## Inject random faults under traffic, and check every delivery
 	$(BIN)/python -m bench.chaos $(CHAOS_ARGS)
 
-up: $(INSTALLED) $(JARS) ## Run a full stack on ./data (Ctrl-C stops it)
+up: $(INSTALLED)-embedded,admin ## Run a full stack on ./data (Ctrl-C stops it)
 	@$(BIN)/sluicemq up --data data
 
-cluster: $(INSTALLED) $(JARS) ## Like up, with the router and sinks on a two-worker Spark cluster
+cluster: $(INSTALLED)-cluster,admin ## Like up, with the router and sinks on a two-worker Spark cluster
 	@$(BIN)/sluicemq up --data data-cluster --spark-workers 2
 
-notebooks: $(INSTALLED) $(JARS) ## Open the notebooks in Jupyter, on a stack of their own (data-notebooks)
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[notebooks]'
+notebooks: $(INSTALLED)-notebooks ## Open the notebooks in Jupyter, on a stack of their own (data-notebooks)
 	@$(BIN)/sluicemq notebooks
 
 clean: ## Remove .venv, build output and caches, except the shared jar cache
@@ -74,6 +73,7 @@ clean: ## Remove .venv, build output and caches, except the shared jar cache
 
 # Use PYTHON, or the first recent enough Python on PATH. Java is checked before anything is downloaded.
 $(BIN)/python:
+	@echo "Creating $(VENV)"
 	@found=; for python in "$(PYTHON)" python3.13 python3.12 python3.11 python3 python; do \
 	  if [ -n "$$python" ] && "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; \
 	  then found="$$python"; break; fi; done; \
@@ -81,11 +81,21 @@ $(BIN)/python:
 	"$$found" -m admin.stack.java || exit 1; \
 	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
 
+# Arguments: the extras, and options of pip.
+define install
+@echo "Installing sluicemq[$(1)] into $(VENV)"
+@for try in 1 2 3; do \
+  $(BIN)/python -m pip install --disable-pip-version-check $(2) --editable '.[$(1)]' && exit 0; done; \
+echo "The Python packages could not be installed: check the network or proxy, then try again." >&2; exit 1
+@touch $@
+endef
+
 $(INSTALLED): setup.cfg pyproject.toml | $(BIN)/python
-	@for try in 1 2 3; do \
-	  $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]' && exit 0; done; \
-	echo "The Python packages could not be installed: check the network or proxy, then try again." >&2; exit 1
-	@touch $@
+	$(call install,dev,--quiet)
+
+# Only the named extras, with pip's progress. Python compiles the few modules that it imports.
+$(INSTALLED)-%: setup.cfg pyproject.toml | $(BIN)/python
+	$(call install,$*,--no-compile)
 
 $(JARS): admin/stack/ivy.xml | $(INSTALLED)
 	@$(BIN)/python -m admin.stack.jars
