@@ -97,6 +97,8 @@ class ConnectRequested:
     """In the record's headers."""
     connected_at_ms: int = 0
     """From a remote edge, whose `at_ms` the intake replaces: when the client connected, by the cluster's clock."""
+    credentials: str = ""
+    """The provider and name that authenticated it, such as `basic:sensors`; empty without authentication."""
 
     @property
     def received_at_ms(self) -> int:

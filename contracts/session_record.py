@@ -108,6 +108,8 @@ class SessionRecord:
     """From the latest CONNECT."""
     is_cleared: bool = False
     """Whether an administrator has deleted it; that takes effect when its connection closes."""
+    credentials: str = ""
+    """From the latest CONNECT; see `ConnectRequested`."""
 
     @property
     def expires_at_ms(self) -> int | None:

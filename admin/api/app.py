@@ -14,6 +14,7 @@ from admin.api.routes import (
     blocked,
     clients,
     credentials,
+    delayed,
     kafka,
     messages,
     overview,
@@ -22,6 +23,7 @@ from admin.api.routes import (
     session,
     shared_subscriptions,
     subscriptions,
+    traces,
     users,
     view,
 )
@@ -49,7 +51,7 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     api = APIRouter(prefix=PREFIX)
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
-        messages, overview, kafka, route_test, shared_subscriptions,
+        messages, overview, kafka, route_test, shared_subscriptions, delayed, traces,
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)

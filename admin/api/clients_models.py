@@ -74,6 +74,8 @@ class GivenSubscription(BaseModel):
 class _Session(BaseModel):
     client_id: str
     user_name: str | None
+    credentials: str | None
+    """The provider and name that authenticated the client, such as `basic:sensors`; null if none did."""
     state: str
     """`connected`, `lingering` (disconnected with a pending will) or `offline`."""
     is_connected: bool
@@ -189,6 +191,7 @@ def _fields(client_id: str, session: SessionRecord) -> dict[str, object]:
     return {
         "client_id": client_id,
         "user_name": session.user_name,
+        "credentials": session.credentials or None,
         "state": session.state,
         "is_connected": session.state == CONNECTED,
         "node": session.node,

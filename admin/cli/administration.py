@@ -108,7 +108,8 @@ def administration(
     names, connection = topic_names(topic_prefix), None
     topic_overrides(None)  # Reject an invalid SLUICEMQ_TOPIC_CONFIG before anything starts.
     if kafka or kafka_config or configured_text(CONFIG_VARIABLE):
-        followed = [names.sessions, names.subscriptions, names.retained, names.states, names.command_answers]
+        followed = [names.sessions, names.subscriptions, names.retained, names.delayed]
+        followed += [names.states, names.command_answers]
         connection = checked_connection(
             kafka, kafka_config, read=followed, write=[names.session_requests, names.delayed]
         )
@@ -121,6 +122,7 @@ def administration(
             cluster = ObservedCluster(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
+            cluster.recent.start()
         services = Services(opened, clients=clients, cluster=cluster)
         if services.users.count() == 0:
             tell("No users exist yet: create the first with `sluicemq users add NAME`.")

@@ -10,6 +10,7 @@ from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import MessageProperties
 from contracts.retained_view import Retained, RetainedView, Verdict
+from contracts.system_topics import SYSTEM_PREFIX
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
 
@@ -56,6 +57,8 @@ class RetainedQuery:
     """An MQTT topic filter."""
     sort: str = "topic"
     descending: bool = False
+    system: bool = True
+    """Whether to include `$SYS` topics."""
 
 
 class RetainedMessages:
@@ -116,6 +119,8 @@ class RetainedMessages:
             names = self._names.ordered(self._places)
         else:
             names = sorted(held.topic for held in self._view.find(query.filter) if held is not None)
+        if not query.system:
+            names = [name for name in names if not name.startswith(SYSTEM_PREFIX)]
         if query.search:
             names = list(filter(matcher(query.search), names))
         by = SORTS[query.sort]

@@ -186,4 +186,5 @@ def _compact(session: SessionRecord) -> SessionRecord:
         session.is_persistent, warning=sys.intern(session.warning),
         user_name=None if user is None else sys.intern(user), address=session.address,
         keep_alive=session.keep_alive, clean_start=session.clean_start, is_cleared=session.is_cleared,
+        credentials=sys.intern(session.credentials),
     )  # fmt: skip

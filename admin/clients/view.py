@@ -1,4 +1,4 @@
-"""The view of the cluster: sessions, subscriptions and retained messages, in this process's memory."""
+"""The view of the cluster: sessions, subscriptions, retained and delayed messages, in this process's memory."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from admin.clients.delayed import DelayedMessages
 from admin.clients.errors import NotReadyError
 from admin.clients.following import UP, Entry, Follower, KafkaFollower
 from admin.clients.retained import RetainedMessages
@@ -17,13 +18,14 @@ from kafkaio import Kafka
 
 
 class ClusterView:
-    """Sessions, subscriptions and retained messages. Access them inside `reading`."""
+    """Sessions, subscriptions, retained and delayed messages. Access them inside `reading`."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
         self.sessions = SessionsView()
         self.subscriptions = SubscriptionsView()
         self.retained = RetainedMessages()
+        self.delayed = DelayedMessages()
         self.follower: Follower
 
     @contextmanager
@@ -53,6 +55,10 @@ class ClusterView:
         place = entry.partition, entry.offset
         self.retained.take(place, entry.at_ms, entry.key, entry.value, entry.headers, epoch_ms())
 
+    def take_delayed(self, entry: Entry) -> None:
+        """Apply a record of `tbmq.msg.delayed`."""
+        self.delayed.take(entry.key, entry.value, entry.headers)
+
 
 def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, KafkaFollower]:
     """Return a view and its follower, which the caller starts."""
@@ -61,6 +67,7 @@ def follow_cluster(kafka: Kafka, topics: KafkaTopics) -> tuple[ClusterView, Kafk
         topics.sessions: view.take_session,
         topics.subscriptions: view.take_subscription,
         topics.retained: view.take_retained,
+        topics.delayed: view.take_delayed,
     }
     view.follower = following = KafkaFollower(kafka, views, view.lock)
     return view, following

@@ -7,16 +7,20 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.cluster.kafka import KafkaObserver
 from admin.cluster.nodes import TablePartition, table_version
 from admin.cluster.overview import Overview, overview
 from admin.cluster.readers import Readers
+from admin.cluster.recent import RecentSamples, Sample
+from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
 from admin.cluster.states import GONE, LIVING, Seen, StateReader, States
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
+from admin.traces import Trace
 from contracts.errors import ContractError
 from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
 from contracts.session_census import Census
@@ -57,6 +61,8 @@ class ObservedCluster:
         self.sinks = Sinks(settings.sinks, self.names)
         self.topics = TopicList(self.kafka, self.names)
         self.readers = Readers(self.kafka, self.names, self._reader.view, self.sinks)
+        self.recent = RecentSamples(lambda: Sample.of(self.overview(), self._reader.view))
+        self.traces = RunningTraces(partial(Trace, settings.kafka, self.names))
         self._counted: tuple[Census | None, str | None] = None, None
         self._counted_until = 0.0
         self._counting = threading.Lock()
@@ -140,6 +146,8 @@ class ObservedCluster:
 
     def close(self) -> None:
         """Disconnect from Kafka and the databases."""
+        self.recent.stop()
+        self.traces.close()
         self._reader.close()
         self.kafka.close()
         self.sinks.close()

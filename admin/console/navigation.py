@@ -26,6 +26,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
             MenuItem("/subscriptions", "Subscriptions"),
             MenuItem("/shared-subscriptions", "Shared subscriptions"),
             MenuItem("/retained", "Retained messages"),
+            MenuItem("/delayed", "Delayed messages"),
         ),
     ),
     (
@@ -34,6 +35,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
             MenuItem("/mqtt-client", "MQTT client"),
             MenuItem("/publish", "Publish"),
             MenuItem("/route-test", "Route test"),
+            MenuItem("/trace", "Trace", Role.OPERATOR),
         ),
     ),
     (

@@ -432,6 +432,7 @@ class Ownership:
             is_persistent=connect.expiry > 0 or (session is not None and session.is_persistent),
             warning=connect.warning,
             user_name=connect.user_name,
+            credentials=connect.credentials,
             address=connect.address,
             keep_alive=connect.keep_alive,
             clean_start=connect.clean_start,

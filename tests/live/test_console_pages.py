@@ -19,6 +19,7 @@ from admin.stack.gateway import MqttAddress
 from bench.browser import PATIENCE_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
+from tests.stores.servers import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
 expect.set_options(timeout=PATIENCE_MS)
@@ -66,4 +67,43 @@ def test_every_page_loads_without_errors(
             expect(visitor.row(lamps[0])).to_be_visible()
         for problem in visitor.page.locator(".notice-bad").all_inner_texts():
             assert "SLUICEMQ_STATISTICS_STORE" in problem, (path, problem)
+    visitor.leave()
+
+
+def test_the_overview_opens_with_its_history(browser: Browser, administration: Administration) -> None:
+    visitor = Visitor(browser, administration.url)
+    visitor.log_in(USER, PASSWORD, "/tokens")
+    recent = f"{administration.url}/api/v1/overview/recent"
+    eventually(lambda: len(visitor.page.request.get(recent).json()) >= 4)
+    visitor.go("/")
+    line = visitor.page.get_by_role("img", name="Chart: Sessions").locator(
+        'path[stroke="#0d8c99"][fill="none"]'
+    )
+    assert line.first.get_attribute("d").count("L") >= 3
+    visitor.leave()
+
+
+def test_trace_and_delayed_messages(
+    browser: Browser, administration: Administration, stack: Stack, unique: Callable[[str], str]
+) -> None:
+    client_id = unique("lamp")
+    topic, lamp = f"lamps/{client_id}/set", _lamp(client_id, stack.mqtt[0])
+    visitor = Visitor(browser, administration.url)
+    visitor.log_in(USER, PASSWORD, f"/trace?filter={topic}")
+    visitor.button("Start").click()
+
+    def is_traced() -> bool:  # the gateways learn of the trace through Kafka
+        lamp.publish(topic, "on", qos=1).wait_for_publish(PATIENCE_MS / 1000)
+        visitor.page.wait_for_timeout(500)
+        return visitor.row(f"{client_id} acknowledged it").count() > 0
+
+    eventually(is_traced)
+    visitor.button("Stop").click()
+    expect(visitor.page.get_by_text("The trace has ended")).to_be_visible()
+
+    lamp.publish(f"$delayed/86400/{topic}", "off", qos=1).wait_for_publish(PATIENCE_MS / 1000)
+    visitor.go("/delayed")
+    expect(visitor.row(topic)).to_contain_text("3 B")
+    lamp.disconnect()
+    lamp.loop_stop()
     visitor.leave()

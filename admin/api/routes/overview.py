@@ -16,6 +16,7 @@ from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
 from admin.cluster.overview import Overview, SinkSummary, sinks_of
+from admin.cluster.recent import Sample
 from admin.cluster.routers import RouterInstance, routers_of
 from admin.cluster.states import LIVING
 from contracts.state_record import gateway_key
@@ -59,6 +60,12 @@ class Counted(BaseModel):
 def show_overview(_: Viewer, cluster: NeedsCluster) -> Overview:
     """Show the cluster's key figures and warnings."""
     return cluster.overview()
+
+
+@router.get("/overview/recent")
+def list_recent_samples(_: Viewer, cluster: NeedsCluster) -> list[Sample]:
+    """List the key figures of the last 15 minutes, or since this admin server started; oldest first."""
+    return cluster.recent.all()
 
 
 @router.get("/nodes")

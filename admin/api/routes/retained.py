@@ -30,6 +30,7 @@ def list_retained(
     descending: bool = False,
     offset: Offset = 0,
     limit: Limit = 100,
+    system: Annotated[bool, Query(description="Whether to include `$SYS` topics.")] = True,
 ) -> Page[RetainedModel]:
     """List retained messages."""
     if filter is not None:
@@ -42,7 +43,9 @@ def list_retained(
         except TopicError as error:
             raise RejectedError(str(error)) from None
     with clients.view.reading() as view:
-        total, found = view.retained.find(RetainedQuery(search, filter, sort, descending), offset, limit)
+        total, found = view.retained.find(
+            RetainedQuery(search, filter, sort, descending, system), offset, limit
+        )
     return Page(total=total, items=[RetainedModel.of(one) for one in found])
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from urllib.parse import quote
 
 from nicegui import ui
 
@@ -17,6 +18,8 @@ from admin.console.widgets import facts, heading, page_head
 from admin.words import counted, duration, moment
 
 REFRESH_SECONDS = 5.0
+_STORED_PROVIDERS = ("basic", "scram", "x509")
+"""Those whose credentials are in the identity database."""
 
 
 @console_page("/client", "Client")
@@ -83,11 +86,21 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Node", Cell(node, href=f"/node?name={node}") if node else ""),
         ("Address", found["address"] or ""),
         ("User name", found["user_name"] or ""),
+        ("Credentials", _credentials(found["credentials"])),
         ("Protocol", f"MQTT {found['protocol_name']}"),
         ("Keep alive", duration(found["keep_alive"]) if found["keep_alive"] else "off"),
         ("Connected", moment(found["connected_at_ms"])),
         ("Disconnected", "" if found["is_connected"] else moment(found["disconnected_at_ms"])),
     ]
+
+
+def _credentials(credentials: str | None) -> Cell | str:
+    if credentials is None:
+        return "none recorded"
+    provider, _, name = credentials.partition(":")
+    if provider in _STORED_PROVIDERS:
+        return Cell(name, href=f"/credentials?search={quote(name, safe='')}", note=f"{provider} provider")
+    return Cell(name or provider, note=f"{provider} provider" if name else None)
 
 
 def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:

@@ -50,6 +50,8 @@ async def nodes(view: View) -> None:
             Column("Node", lambda row: Cell(row["node"], href=f"/node?name={quote(row['node'], safe='')}")),
             Column("Role", _role),
             Column("State", _node_state),
+            Column("Link", _link),
+            Column("Spool", _spooled, number=True),
             _client_column("Clients", lambda row: f"{row['connections']:,}"),
             _client_column("Subscriptions", lambda row: f"{row['subscriptions']:,}"),
             _client_column("In per second", lambda row: rate(row["messages"]["in_per_s"])),
@@ -75,8 +77,23 @@ def _client_column(title: str, text: Callable[[Row], str]) -> Column:
 
 
 def _role(row: Row) -> Cell:
-    is_served = row["coordinator"] and row["state"] == "living"
-    return Cell(row["role"].capitalize(), note=f"via {row['coordinator']}" if is_served else None)
+    return Cell(row["role"].capitalize())
+
+
+def _link(row: Row) -> Cell | str:
+    """An edge's link to the cluster. Its reports use that link, so silence means that it or the edge is down."""
+    if row["role"] != EDGE or row["state"] == "stopped":
+        return ""
+    if row["state"] != "living":
+        return Cell("No contact", tone="bad")
+    return Cell("Up", tone="good", note=f"via {row['coordinator']}" if row["coordinator"] else None)
+
+
+def _spooled(row: Row) -> Cell | str:
+    if not (spool := row["spool"]):
+        return ""
+    oldest = f"oldest {duration(spool['oldest_age_s'])}" if spool["records"] else None
+    return Cell(f"{spool['records']:,}", note=oldest if row["state"] == "living" else "at its last report")
 
 
 def _node_state(row: Row) -> Cell:
@@ -136,6 +153,7 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     details: list[tuple[str, Cell | str]] = [
         ("Role", _role(found)),
         ("State", _node_state(found)),
+        ("Link", _link(found)),
         ("Version", found["version"]),
         ("Started", moment(found["started_at_ms"])),
         ("CPU", f"{found['cpu_percent']:.1f} % of one core"),

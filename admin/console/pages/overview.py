@@ -8,13 +8,11 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.calls import ApiError
-from admin.console.charts import Series, lines
-from admin.console.recent import Recent
+from admin.console.charts import Point, Series, lines
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import Figures, heading, notice, page_head
 from admin.words import counted, listed, rate
-from contracts.state_record import COORDINATOR
 
 REFRESH_SECONDS = 5.0
 """Matches the gateways' reporting interval."""
@@ -31,8 +29,8 @@ ROUTER_STATES = {
     "standby": ("Standby", "quiet"),
     "superseded": ("Superseded", "warn"),
 }
-_RECENT = Recent()
-_BY_NODE: dict[str, Recent] = {}
+_GAP_MS = 30_000
+"""Samples further apart than this are not joined by a line."""
 
 
 @console_page("/", "Overview")
@@ -57,7 +55,7 @@ async def overview(view: View) -> None:
         problem = None
         try:
             found = await view.calls.get("/overview")
-            nodes = await view.calls.get("/nodes")
+            samples = await view.calls.get("/overview/recent")
         except ApiError as answer:
             if answer.is_logged_out:
                 view.show_error(answer)
@@ -66,11 +64,12 @@ async def overview(view: View) -> None:
         with notices:
             for text in [problem] if problem else [*found["warnings"], *found["security_warnings"]]:
                 notice(text, "bad" if problem else "warn")
+            if problem is None and not found["warnings"]:
+                notice("No component reports a problem.", "good")
         if problem is None:
             _show_figures(figures, found)
-            _note(found, nodes)
             for name, chart in charts.items():
-                chart.options.update(_options(name))
+                chart.options.update(_options(name, samples))
                 chart.update()
 
     await refresh()
@@ -118,42 +117,31 @@ def _show_figures(figures: Figures, found: dict[str, Any]) -> None:
     figures.set("router", state, f"{ready}{counted(nodes['living'], 'node')}{silent}")
 
 
-def _note(found: dict[str, Any], nodes: Sequence[dict[str, Any]]) -> None:
-    _RECENT.add(found)
-    living = {
-        node["node"]: node for node in nodes if node["state"] == "living" and node["role"] != COORDINATOR
-    }
-    for name in _BY_NODE.keys() - living.keys():
-        del _BY_NODE[name]
-    for name, node in living.items():
-        _BY_NODE.setdefault(name, Recent()).add({**node, "at_ms": found["at_ms"]})
+def _options(name: str, samples: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    def line(label: str, *path: str) -> Series:
+        return Series(label, _points(samples, path))
 
-
-def _options(name: str) -> dict[str, Any]:
     match name:
         case "messages":
             return lines(
-                [
-                    Series("In", _RECENT.points("messages", "in_per_s")),
-                    Series("Out", _RECENT.points("messages", "out_per_s")),
-                    Series("Dropped", _RECENT.points("messages", "dropped_per_s")),
-                ]
+                [line(word.capitalize(), "messages", f"{word}_per_s") for word in ("in", "out", "dropped")]
             )
         case "sessions":
-            return lines(
-                [
-                    Series("Connected", _RECENT.points("sessions", "connected")),
-                    Series("All", _RECENT.points("sessions", "total")),
-                ]
-            )
+            return lines([line("Connected", "connected"), line("All", "sessions")])
         case "latency":
-            return lines(
-                [
-                    Series("p50", _RECENT.points("router", "latency_p50_ms")),
-                    Series("p99", _RECENT.points("router", "latency_p99_ms")),
-                ],
-                unit="ms",
-            )
+            return lines([line("p50", "latency_p50_ms"), line("p99", "latency_p99_ms")], unit="ms")
         case _:
-            points = {node: seen.points("messages", "in_per_s") for node, seen in sorted(_BY_NODE.items())}
-            return lines([Series(f"{node} in", samples) for node, samples in points.items()])
+            nodes = sorted({node for sample in samples for node in sample["in_per_s_by_node"]})
+            return lines([line(f"{node} in", "in_per_s_by_node", node) for node in nodes])
+
+
+def _points(samples: Sequence[dict[str, Any]], path: Sequence[str]) -> list[Point]:
+    points: list[Point] = []
+    for sample in samples:
+        found: Any = sample
+        for name in path:
+            found = found.get(name)
+        if points and sample["at_ms"] - points[-1][0] > _GAP_MS:
+            points.append((points[-1][0] + 1, None))
+        points.append((sample["at_ms"], found))
+    return points

@@ -27,6 +27,10 @@ async def retained(view: View) -> None:
     buttons = page_head("Retained messages", "Each topic's retained message is sent to new subscribers.")
     listing: Listing
     matching: ui.input
+    system: ui.checkbox
+
+    def wants_system() -> bool:
+        return bool(system.value) or (matching.value or "").startswith("$SYS")
 
     async def read(row: Row) -> None:
         with view.showing_errors():
@@ -51,7 +55,7 @@ async def retained(view: View) -> None:
     listing = Listing(
         view,
         "retained messages",
-        paged(view, "/retained", filter=lambda: matching.value or None),
+        paged(view, "/retained", filter=lambda: matching.value or None, system=wants_system),
         (
             Column("Topic", lambda row: Cell(row["topic"], mono=True), sort="topic"),
             Column("Size", lambda row: size(row["size"]), number=True, sort="size"),
@@ -67,6 +71,7 @@ async def retained(view: View) -> None:
     with listing.tools:
         matching = text_field("Topic filter", mono=True)
         matching.props("clearable debounce=300").on_value_change(listing.reload)
+        system = ui.checkbox("Show $SYS", on_change=listing.reload)
         ui.button("Refresh", on_click=listing.refresh).props("outline no-caps")
     await listing.refresh()
 

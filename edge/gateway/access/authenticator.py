@@ -187,6 +187,7 @@ class Authenticator:
         if event.packet.properties.authentication_method is not None:
             identity.conversed = attempt
         connection.client_type = ClientType(success.client_type).value
+        connection.credentials = success.who
         self._entry.admitted.add(connection, identity)
         if connection.core.state is State.CLOSED:
             return  # its credentials have already expired

@@ -22,6 +22,7 @@ class ClientState:
         "authentication_data",
         "client_id",
         "client_type",
+        "credentials",
         "handle",
         "has_published",
         "headers",
@@ -59,6 +60,8 @@ class ClientState:
         """From its CONNECT, in seconds."""
         self.client_type: str | None = None
         """DEVICE or APPLICATION, from its credentials; None without authentication."""
+        self.credentials = ""
+        """The provider and name that authenticated it; empty without authentication."""
         self.permissions: Permissions | None = None
         """What it may publish and subscribe to; None: everything."""
         self.incoming: tuple[RateLimit, ...] = ()

@@ -191,6 +191,7 @@ class Clients:
             connection.keep_alive,
             will_of(connection),
             connected_at_ms=self._context.clock.epoch_ms(handle.connected_at),
+            credentials=connection.credentials,
         )
         self._send(handle, request)
 

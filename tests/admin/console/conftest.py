@@ -30,11 +30,6 @@ main(*sys.argv[2:])
 """
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """For `make screenshots`."""
-    parser.addoption("--write-screenshots", metavar="DIR", help="keep pictures of the console's pages there")
-
-
 @dataclass(frozen=True)
 class Console:
     """A console's address and database."""

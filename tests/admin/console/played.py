@@ -39,11 +39,12 @@ def played_clients() -> PlayedCluster:
         )
         cluster.subscribe(f"lamp-{number:02}", Subscription(f"lamps/{number:02}/set", 1))
     cluster.connect("billing", expiry=NEVER, client_type=APPLICATION, protocol=4)
-    cluster.connect("away", expiry=3600, user_name="ann")
+    cluster.connect("away", expiry=3600, user_name="ann", credentials="basic:room-1")
     cluster.leave("away")
     cluster.subscribe(
         "lamp-00", Subscription("lamps/+/all", 2, no_local=True), Subscription("$share/g/jobs/#")
     )
+    cluster.retain(PublishRecord("$SYS/brokers/gw1/uptime", b"1", "", "gw1", 0, True))
     for number in range(3):
         payload = json.dumps({"on": True, "level": number}).encode()
         cluster.retain(PublishRecord(f"lamps/{number}/state", payload, f"lamp-{number:02}", "gw1", 1, True))
@@ -115,6 +116,7 @@ def main(database: str, statistics: str, *failures: str) -> None:
     parts = played_parts(statistics)
     stop = threading.Event()
     threading.Thread(target=keep_saying, args=(parts, stop, failing), daemon=True).start()
+    parts.cluster.recent.start()
     app = create_app(Services(opened, clients=played_clients().services, cluster=parts.cluster))
     mount_console(app)
     config = server_config(app, "127.0.0.1", 0)

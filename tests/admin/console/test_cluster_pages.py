@@ -173,3 +173,20 @@ def test_failing_components(visit):
     for place in ("/node?name=gw1", "/router"):
         visitor.go(place)
         expect(page.get_by_text("It has stalled")).to_be_visible()
+
+
+def test_system_topics_are_hidden_until_asked_for(visit: Visit) -> None:
+    visitor = visit(Role.VIEWER, "/retained")
+    expect(visitor.row("lamps/0/state")).to_be_visible()
+    expect(visitor.row("$SYS")).to_have_count(0)
+    visitor.page.get_by_role("checkbox", name="Show $SYS").click()
+    expect(visitor.row("$SYS/brokers/gw1/uptime")).to_be_visible()
+
+
+def test_a_session_links_to_its_credentials(visit: Visit) -> None:
+    link = visit(Role.VIEWER, "/client?id=away").page.get_by_role("link", name="room-1")
+    expect(link).to_have_attribute("href", "/console/credentials?search=room-1")
+
+
+def test_the_node_list_shows_an_edges_spool(visit: Visit) -> None:
+    expect(visit(Role.VIEWER, "/nodes").row("edge1")).to_contain_text("1,200")
