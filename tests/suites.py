@@ -9,6 +9,7 @@ SYSTEM_PATHS = (
     "tests/bench/chaos/test_run.py",
     "tests/cluster/",
     "tests/docs/deployment/",
+    "tests/docs/test_tutorial.py",
     # Every test in these four files starts its own cluster of gateways.
     "tests/coordinator/shares/applications/test_on_kafka.py",
     "tests/edge/gateway/delivery/applications/test_on_kafka.py",
@@ -27,6 +28,7 @@ SLOW_PATHS = (
     "tests/admin/stack/test_sink.py",
     "tests/bench/chaos/test_run.py",
     "tests/cluster/",
+    "tests/docs/test_tutorial.py",
     "tests/live/failures/",
     "tests/live/test_spark_cluster.py",
     "tests/notebooks/",
