@@ -74,7 +74,8 @@ def test_invalid_queries(admin: TestClient) -> None:
 def test_the_list_reflects_session_records(admin: TestClient) -> None:
     [shown] = admin.get("/clients", params={"search": "dev-2"}).json()["items"]
     assert shown == {
-        "client_id": "Dev-2", "credentials": None, "user_name": "ann", "state": "connected", "is_connected": True, "node": "gw2",
+        "client_id": "Dev-2", "user_name": "ann", "state": "connected", "is_connected": True, "node": "gw2",
+        "credentials": None,
         "address": "192.0.2.7", "client_type": "DEVICE", "protocol": 5, "protocol_name": "5.0", "keep_alive": 60,
         "clean_start": True, "expiry_seconds": 0, "is_persistent": False, "connected_at_ms": 1_764_410_000_000,
         "disconnected_at_ms": None, "expires_at_ms": None, "warning": "", "subscriptions": 2,
