@@ -25,10 +25,10 @@ class TracedMessage:
 
     def ordered(self) -> Iterator[tuple[float, dict[str, Any]]]:
         """Yield (ms since the first step, step) in time order, subject to clock skew between machines."""
-        ordered = sorted(self.steps, key=happened_ms)
-        begins = happened_ms(ordered[0]) if ordered else 0.0
+        ordered = sorted(self.steps, key=step_time_ms)
+        begins = step_time_ms(ordered[0]) if ordered else 0.0
         for step in ordered:
-            yield happened_ms(step) - begins, step
+            yield step_time_ms(step) - begins, step
 
 
 class TracedMessages:
@@ -74,14 +74,14 @@ class TracedMessages:
             self._by_position.pop(step.get("message", ""), None)
 
 
-def happened_ms(step: dict[str, Any]) -> float:
+def step_time_ms(step: dict[str, Any]) -> float:
     """A step's time: the Kafka timestamp for a routed record, otherwise the gateway's clock."""
     if step["step"] == "routed" and "kafka" in step:
         return float(step["kafka"]["at_ms"])
     return float(step["at_ms"])
 
 
-def words_of(step: dict[str, Any]) -> str:
+def describe_step(step: dict[str, Any]) -> str:
     """Describe a step."""
     node, client = step["node"], step.get("client")
     qos = "" if step.get("qos") is None else f", QoS {step['qos']}"

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
-from admin.errors import AdminError
+from admin.errors import KafkaUnavailableError
 from contracts import trace_record
 from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
@@ -27,7 +27,7 @@ class Trace:
         """Prepare the trace; `begin` enables it.
 
         Raises:
-            AdminError: Kafka is unreachable, or the trace topics are missing.
+            KafkaUnavailableError: Kafka is unreachable, or the trace topics are missing.
         """
         self.id = uuid.uuid4().hex[:12]
         self._kafka, self._topics = kafka, topics
@@ -44,7 +44,7 @@ class Trace:
         """Enable the trace for `seconds`.
 
         Raises:
-            AdminError: The write to Kafka failed.
+            KafkaUnavailableError: The write to Kafka failed.
         """
         self._until = time.time() + seconds
         self._switch(round(self._until * 1_000))
@@ -67,7 +67,7 @@ class Trace:
         """Disable the trace and close the consumer.
 
         Raises:
-            AdminError: The write to Kafka failed; the trace then runs until it expires.
+            KafkaUnavailableError: The write to Kafka failed; the trace then runs until it expires.
         """
         try:
             self._switch(0)
@@ -83,14 +83,14 @@ class Trace:
             on_delivery=lambda error, _: failed.append(KafkaException(error)) if error else None,
         )  # fmt: skip
         if producer.flush(_TIMEOUT_SECONDS):
-            raise AdminError(
+            raise KafkaUnavailableError(
                 f"Kafka at {self._kafka} does not answer: check that it is running and reachable."
             )
         if failed:
             raise self._failed(failed[0])
 
-    def _failed(self, error: KafkaException) -> AdminError:
+    def _failed(self, error: KafkaException) -> KafkaUnavailableError:
         reason = error.args[0].str()
-        return AdminError(
+        return KafkaUnavailableError(
             f"Cannot use the trace topics at {self._kafka} ({reason}): run `sluicemq topics create` if missing."
         )

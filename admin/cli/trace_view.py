@@ -10,7 +10,7 @@ from rich.text import Text
 from rich.tree import Tree
 
 from admin.cli.cells import plain
-from admin.traced_messages import TracedMessage, TracedMessages, happened_ms, words_of
+from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
 from telemetry.escaping import printable
 
 MAX_MESSAGES = 12
@@ -49,7 +49,7 @@ def tree_of(message: TracedMessage) -> Tree:
 
 def line_of(after_ms: float, step: dict[str, Any]) -> Text:
     """One step as one line."""
-    at = datetime.fromtimestamp(happened_ms(step) / 1_000, UTC).strftime("%H:%M:%S.%f")[:-3]
+    at = datetime.fromtimestamp(step_time_ms(step) / 1_000, UTC).strftime("%H:%M:%S.%f")[:-3]
     line = Text(f"{at} {after_ms:+9.1f} ms  ", style="dim")
     line.append(f"{step['step']:<13}", style=_STYLES.get(step["step"], "none"))
-    return line.append_text(plain(words_of(step)))
+    return line.append_text(plain(describe_step(step)))

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from admin.clients.errors import ConflictError, NotFoundError
-from admin.errors import AdminError
-from admin.traced_messages import TracedMessage, TracedMessages, happened_ms, words_of
+from admin.errors import KafkaUnavailableError
+from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
 from admin.traces import Trace
 from contracts.trace_record import MAX_TRACES
 from kafkaio import KafkaException
@@ -82,7 +82,7 @@ class _Collector:
                             self._messages.take(step)
             finally:
                 self._trace.end()
-        except (AdminError, KafkaException) as error:
+        except (KafkaUnavailableError, KafkaException) as error:
             _log.warning("Trace %s has failed: %s", self._trace.id, error)
 
 
@@ -100,7 +100,7 @@ class RunningTraces:
 
         Raises:
             ConflictError: Too many are running.
-            AdminError: Kafka is unavailable.
+            KafkaUnavailableError: Kafka is unavailable.
         """
         with self._starting:
             if len(self._collectors) >= MAX_TRACES:
@@ -138,7 +138,9 @@ class RunningTraces:
 
 def _message(message: TracedMessage) -> MessageTrace:
     ordered = list(message.ordered())
-    steps = [TraceStep(step["step"], round(after, 1), words_of(step)) for after, step in ordered[:MAX_STEPS]]
+    steps = [
+        TraceStep(step["step"], round(after, 1), describe_step(step)) for after, step in ordered[:MAX_STEPS]
+    ]
     topic = next((step["topic"] for step in message.steps if step.get("topic")), "")
-    at_ms = round(happened_ms(ordered[0][1]))
+    at_ms = round(step_time_ms(ordered[0][1]))
     return MessageTrace(topic, message.position, at_ms, steps, len(ordered) - len(steps))

@@ -16,6 +16,8 @@ from contracts.routed_record import ROUTED_HEADERS
 
 HEADERS_DDL = "array<struct<key:string,value:binary>>"
 """The type of a headers column."""
+USER_PROPERTIES_DDL = "array<struct<name:string,value:string>>"
+"""The type of a user properties column."""
 
 
 def known_headers(headers: Column) -> Column:
@@ -57,6 +59,12 @@ def is_acknowledged(headers: Column) -> Column:
 def header(name: str, value: Column) -> Column:
     """A header with the value of a string column."""
     return F.struct(F.lit(name).alias("key"), value.cast("binary").alias("value"))
+
+
+def user_property_header(pair: Column) -> Column:
+    """The header of a user property, which is a struct of name and value."""
+    name = F.concat(F.lit(h.USER_PROPERTY), pair["name"])
+    return F.struct(name.alias("key"), pair["value"].cast("binary").alias("value"))
 
 
 def routed_headers(topic: Column, partition: Column, offset: Column, filter: Column) -> Column:

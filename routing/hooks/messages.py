@@ -16,16 +16,16 @@ from contracts.publish_record import ROUTES_DDL
 from contracts.record_sizes import (
     LARGEST_RECORD_BYTES,
 )
-from contracts.topics import MAX_TOPIC_BYTES
 from routing.columns.candidates import is_unlisted
 from routing.columns.header_values import header_number, header_text, header_value, user_properties
-from routing.columns.headers import HEADERS_DDL
+from routing.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
+from routing.columns.validity import is_topic_name
 from routing.transforms.publishes import has_room
 
 WRITABLE = {
     "topic": "string",
     "payload": "binary",
-    "user_properties": "array<struct<name:string,value:string>>",
+    "user_properties": USER_PROPERTIES_DDL,
 }
 """The writable columns and their types."""
 SOURCE = "_record"
@@ -98,12 +98,7 @@ def as_publishes(messages: DataFrame, changed: Collection[str], exact_guard: boo
 
 def is_topic(topic: Column) -> Column:
     """Whether a hook may give a message this topic: a topic name (contracts.topics) that does not begin with `$`."""
-    return (
-        F.octet_length(topic).between(1, MAX_TOPIC_BYTES)
-        & F.is_valid_utf8(topic)
-        & ~topic.rlike("[+#\\x00]")
-        & ~is_unlisted(topic)
-    )
+    return is_topic_name(topic) & ~is_unlisted(topic)
 
 
 def with_properties(headers: Column, properties: Column) -> Column:
@@ -115,10 +110,7 @@ def with_properties(headers: Column, properties: Column) -> Column:
                 F.coalesce(properties, F.array().cast(WRITABLE["user_properties"])),
                 lambda one: one["name"].isNotNull() & one["value"].isNotNull(),
             ),
-            lambda one: F.struct(
-                F.concat(F.lit(h.USER_PROPERTY), one["name"]).alias("key"),
-                one["value"].cast("binary").alias("value"),
-            ),
+            user_property_header,
         ),
     ).cast(HEADERS_DDL)
 

@@ -34,6 +34,8 @@ from routing.routes.log_stream import LogPart
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
 
+_READ_OPTIONS = ("topic", "start", "end")
+
 
 class MqttMessages(DataSource):
     """Reads published messages, as a batch or a stream, and publishes rows.
@@ -55,13 +57,13 @@ class MqttMessages(DataSource):
 
     def schema(self) -> str:
         """contracts.message_table."""
-        check_options(self.options, self.name(), ("topic", "start", "end"))
+        check_options(self.options, self.name(), _READ_OPTIONS)
         self._filter()
         return MESSAGES_TABLE_DDL
 
     def reader(self, schema: StructType) -> DataSourceReader:
         """A reader for the options given."""
-        check_options(self.options, self.name(), ("topic", "start", "end"))
+        check_options(self.options, self.name(), _READ_OPTIONS)
         topic = self._topics.publishes
         return MqttMessagesReader(
             load_connection(self.options, self.name(), topic),
@@ -127,9 +129,6 @@ class MqttMessages(DataSource):
             int(qos),
             retain == "true",
         )
-
-
-MessageRange = LogPart
 
 
 @dataclass

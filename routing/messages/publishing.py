@@ -9,17 +9,16 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
 from contracts.delayed_record import DELAYED_PREFIX, MAX_DELAY
 from contracts.system_topics import SYSTEM_PREFIX
 from contracts.topics import EXCLUSIVE_PREFIX, MAX_TOPIC_BYTES
-from routing.columns.headers import header, header_bytes
+from routing.columns.headers import USER_PROPERTIES_DDL, header, header_bytes, user_property_header
+from routing.columns.validity import is_mqtt_string, is_topic_name
 from routing.messages.inbox import COLUMNS, HIGHEST, published_columns
 
 REJECTION = "Cannot publish to "
 """How the error of an invalid row begins."""
 
-_PAIRS = "array<struct<name:string,value:string>>"
 _RESERVED = "|".join(map(re.escape, (SYSTEM_PREFIX, EXCLUSIVE_PREFIX, DELAYED_PREFIX)))
 _DELAY = f"\\A{re.escape(DELAYED_PREFIX)}([0-9]{{1,10}})/"
 _SHOWN_CHARACTERS = 200
@@ -65,7 +64,9 @@ def _typed(messages: DataFrame, fields: Mapping[str, T.StructField]) -> dict[str
         columns[name] = columns[name].cast("string")
     if (pairs := columns.get("user_properties")) is not None:
         pairs = F.map_entries(pairs) if isinstance(fields["user_properties"].dataType, T.MapType) else pairs
-        columns["user_properties"] = F.coalesce(pairs.cast(_PAIRS), F.array().cast(_PAIRS))
+        columns["user_properties"] = F.coalesce(
+            pairs.cast(USER_PROPERTIES_DDL), F.array().cast(USER_PROPERTIES_DDL)
+        )
     return columns
 
 
@@ -82,12 +83,7 @@ def _headers(columns: list[str]) -> Column:
         headers = F.filter(headers, lambda one: one["value"].isNotNull())
     if "user_properties" not in columns:
         return headers
-    return F.concat(headers, F.transform("user_properties", _property_header))
-
-
-def _property_header(pair: Column) -> Column:
-    name = F.concat(F.lit(h.USER_PROPERTY), pair["name"])
-    return F.struct(name.alias("key"), pair["value"].cast("binary").alias("value"))
+    return F.concat(headers, F.transform("user_properties", user_property_header))
 
 
 def _checks(columns: list[str], max_bytes: int) -> Iterator[tuple[Column, Column]]:
@@ -96,7 +92,7 @@ def _checks(columns: list[str], max_bytes: int) -> Iterator[tuple[Column, Column
     delay = F.regexp_extract(topic, _DELAY, 1).try_cast("long")
     target = F.when(delay <= MAX_DELAY, F.regexp_replace(topic, _DELAY, "")).otherwise(topic)
     name_rule = f"must have 1 to {MAX_TOPIC_BYTES} bytes of UTF-8, without +, # or U+0000"
-    yield topic.isNotNull() & _is_topic(topic), F.lit(f"a topic {name_rule}")
+    yield topic.isNotNull() & is_topic_name(topic), F.lit(f"a topic {name_rule}")
     yield (
         ~topic.startswith("$") | ~target.rlike(f"\\A({_RESERVED}|\\z)"),
         F.lit(f"the topic is reserved, or is not {DELAYED_PREFIX}<seconds up to {MAX_DELAY}>/<topic>"),
@@ -106,26 +102,20 @@ def _checks(columns: list[str], max_bytes: int) -> Iterator[tuple[Column, Column
         yield F.col(name).between(0, HIGHEST[name]), why
     text_rule = f"must have at most {MAX_TOPIC_BYTES} bytes of UTF-8, without U+0000"
     if "response_topic" in columns:
-        yield _is_topic(F.col("response_topic")), F.lit(f"response_topic {name_rule}")
+        yield is_topic_name(F.col("response_topic")), F.lit(f"response_topic {name_rule}")
     if "content_type" in columns:
-        yield _is_text(F.col("content_type")), F.lit(f"content_type {text_rule}")
+        yield is_mqtt_string(F.col("content_type")), F.lit(f"content_type {text_rule}")
     if "correlation_data" in columns:
         fits = F.octet_length("correlation_data") <= MAX_TOPIC_BYTES
         yield fits, F.lit(f"correlation_data must have at most {MAX_TOPIC_BYTES} bytes")
     size = F.octet_length(topic) + F.octet_length("payload")
     if "user_properties" in columns:
-        are_texts = F.forall("user_properties", lambda pair: _is_text(pair["name"]) & _is_text(pair["value"]))
+        are_texts = F.forall(
+            "user_properties", lambda pair: is_mqtt_string(pair["name"]) & is_mqtt_string(pair["value"])
+        )
         yield F.coalesce(are_texts, F.lit(False)), F.lit(f"a user property must not be null, and {text_rule}")
         size += header_bytes(F.col("headers"))
     yield (
         size <= max_bytes,
         F.concat(F.lit("it has "), size, F.lit(f" bytes, and the packet limit is {max_bytes}")),
     )
-
-
-def _is_text(text: Column) -> Column:
-    return (F.octet_length(text) <= MAX_TOPIC_BYTES) & F.is_valid_utf8(text) & ~text.contains("\0")
-
-
-def _is_topic(topic: Column) -> Column:
-    return _is_text(topic) & (topic != "") & ~topic.contains("+") & ~topic.contains("#")

@@ -14,7 +14,7 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from contracts.archive import DELTA_CLASS, DELTA_LOG, DELTA_PACKAGE, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
-from routing.columns.offsets import before_offsets as before_offsets
+from routing.columns.offsets import before_offsets
 from routing.errors import ReplayError
 from routing.moments import Moment, record_time
 from routing.records import source_options

@@ -71,14 +71,11 @@ def write_stream(
     records, options = _prepare(messages, qos, retain, cluster)
     if checkpoint is not None:
         options["checkpointLocation"] = str(checkpoint)
+    elif messages.sparkSession.conf.get("spark.sql.streaming.checkpointLocation", None) is None:
+        options["checkpointLocation"] = _temporary_checkpoint()
     writer = records.writeStream.outputMode(output_mode)
     if trigger:
         writer = writer.trigger(**trigger)
-    if (
-        checkpoint is None
-        and messages.sparkSession.conf.get("spark.sql.streaming.checkpointLocation", None) is None
-    ):
-        writer = writer.option("checkpointLocation", _temporary_checkpoint())
     return writer.format("kafka").options(**options).start()
 
 

@@ -10,10 +10,8 @@ from pydantic import BaseModel, Field
 
 from admin.api.caller import Operator, Viewer
 from admin.api.dependencies import NeedsCluster
-from admin.api.problems import ProblemError
 from admin.clients.errors import RejectedError
 from admin.cluster.running_traces import TraceReport
-from admin.errors import AdminError
 from contracts.errors import TopicError
 from contracts.topics import MAX_TOPIC_BYTES, validate_filter
 from contracts.trace_record import LONGEST_SECONDS
@@ -39,11 +37,9 @@ def start_trace(_: Operator, cluster: NeedsCluster, wanted: NewTrace) -> TraceRe
     try:
         if wanted.filter is not None:
             validate_filter(wanted.filter)
-        return cluster.traces.start(wanted.client_id, wanted.filter, wanted.seconds)
     except TopicError as error:
         raise RejectedError(str(error)) from None
-    except AdminError as error:
-        raise ProblemError(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
+    return cluster.traces.start(wanted.client_id, wanted.filter, wanted.seconds)
 
 
 @router.get("/{name}")

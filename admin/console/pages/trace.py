@@ -7,7 +7,7 @@ from typing import Any
 from nicegui import ui
 
 from admin.console.fields import choice_field, text_field, typed
-from admin.console.listing import Cell, Column, Listing, PageRequest, Row
+from admin.console.listing import Cell, Column, Listing, Row, from_rows
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import notice, page_head
@@ -37,23 +37,20 @@ async def trace(view: View) -> None:
             stop_button = ui.button("Stop").props("outline no-caps")
     status = ui.label().classes("soft").props("role=status")
     report: dict[str, Any] = {"is_running": False, "messages": [], "omitted_steps": 0}
-
-    async def rows(request: PageRequest) -> tuple[int, list[Row]]:
-        found = [row for message in report["messages"] for row in _rows(message)]
-        return len(found), found[request.offset : request.offset + request.limit]
-
+    rows: list[Row] = []
     columns = (
         Column("Message", _message),
         Column("After", lambda row: f"{row['after_ms']:,.1f} ms", number=True),
         Column("Step", lambda row: Cell(_step(row["step"]), tone=_TONES.get(row["step"], "quiet"))),
         Column("Details", lambda row: row["description"]),
     )
-    listing = Listing(view, "trace steps", rows, columns, empty="No steps yet.", search=None)
+    listing = Listing(view, "trace steps", from_rows(rows), columns, empty="No steps yet.", search=None)
 
     async def show() -> None:
         start_button.set_enabled(not report["is_running"])
         stop_button.set_enabled(report["is_running"])
         status.set_text(_status(report))
+        rows[:] = [row for message in report["messages"] for row in _rows(message)]
         await listing.refresh()
 
     async def start() -> None:
