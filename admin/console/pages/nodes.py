@@ -54,8 +54,8 @@ async def nodes(view: View) -> None:
             Column("Spool", _spooled, number=True),
             _client_column("Clients", lambda row: f"{row['connections']:,}"),
             _client_column("Subscriptions", lambda row: f"{row['subscriptions']:,}"),
-            _client_column("In per second", lambda row: rate(row["messages"]["in_per_s"])),
-            _client_column("Out per second", lambda row: rate(row["messages"]["out_per_s"])),
+            _client_column("In/s", lambda row: rate(row["messages"]["in_per_s"])),
+            _client_column("Out/s", lambda row: rate(row["messages"]["out_per_s"])),
             Column("CPU", lambda row: f"{row['cpu_percent']:.0f} %", number=True),
             Column(
                 "Memory", lambda row: size(row["memory_bytes"]) if row["memory_bytes"] else "", number=True
