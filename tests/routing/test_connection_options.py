@@ -32,13 +32,13 @@ def config(tmp_path, mock_kafka):
 
 @pytest.mark.parametrize(
     ("source", "view"),
-    [(MqttMessages, ""), (MqttRoutes, "routes"), (MqttRoutes, "subscriptions"), (MqttRoutes, "changes")],
+    [(MqttMessages, {}), *((MqttRoutes, {"view": view}) for view in ("routes", "subscriptions", "changes"))],
 )
 def test_an_executor_gets_the_connection_without_the_file(config, monkeypatch, source, view):
     monkeypatch.setattr("routing.connection_options.check_access", lambda *_, **__: True)
     connection = KafkaConnection.load(None, config)
     options = connection_options(connection)
-    shipped = pickle.dumps(source(options | {"view": view}).reader(None))
+    shipped = pickle.dumps(source(options | view).reader(None))
     config.unlink()
     reader = pickle.loads(shipped)  # noqa: S301 - pickled above
     assert connection in vars(reader).values()
