@@ -1,4 +1,4 @@
-"""`python -m bench`: run the benches, show each table as it comes, write the files at the end."""
+"""`python -m bench`: run the benches, show each table as it comes, and write the files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bench.benches.routes import MILLIONS
 from bench.environment import open_environment
 from bench.figures import Result
 from bench.load.process import LoadError
-from bench.report.files import machine, write_files
+from bench.report.files import machine, write_files, write_tables
 from bench.report.tables import terminal_table
 
 app = typer.Typer(add_completion=False)
@@ -25,7 +25,8 @@ app = typer.Typer(add_completion=False)
 @app.command()
 def bench(
     only: Annotated[
-        list[str] | None, typer.Option(help="Run only this bench; may be repeated.", metavar="NAME")
+        list[str] | None,
+        typer.Option(help="Run only these benches, separated by commas; may be repeated.", metavar="NAMES"),
     ] = None,
     seconds: Annotated[float, typer.Option(min=1, help="Duration of each throughput measurement.")] = 4.0,
     rounds: Annotated[int, typer.Option(min=1, help="Repetitions; the median is reported.")] = 3,
@@ -39,14 +40,15 @@ def bench(
     out: Annotated[Path, typer.Option(help="Folder for JSON, Markdown and plots.")] = Path("bench/results"),
     list_names: Annotated[bool, typer.Option("--list", help="List the benches and exit.")] = False,
 ) -> None:
-    """Benchmark SluiceMQ alongside its peers. A full run takes 45 minutes or more on two cores."""
+    """Benchmark SluiceMQ alongside its peers. A full run takes one to three hours on two cores."""
     # Without a terminal, rich assumes 80 columns and would wrap every cell.
     console = Console(width=None if sys.stdout.isatty() else 140)
     if list_names:
         for name, measure in BENCHES.items():
             console.print(f"{name:22} {(measure.__doc__ or '').splitlines()[0]}", highlight=False)
         return
-    if unknown := [name for name in only or () if name not in BENCHES]:
+    only = [name for names in only or () for name in names.split(",")]
+    if unknown := [name for name in only if name not in BENCHES]:
         raise typer.BadParameter(f"unknown bench {unknown[0]}: choose from {', '.join(BENCHES)}")
     if unknown_sizes := [size for size in millions or () if size not in MILLIONS]:
         raise typer.BadParameter(f"there is no table of {unknown_sizes[0]} million routes: choose 1 or 10")
@@ -76,6 +78,7 @@ def bench(
             result.seconds = time.monotonic() - began_at
             results.append(result)
             console.print(terminal_table(result))
+            write_tables(results, out)  # an interrupted run keeps what it has measured
     for file in write_files(results, out):
         console.print(f"wrote {file}", highlight=False)
     if failed:

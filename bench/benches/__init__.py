@@ -25,6 +25,7 @@ from bench.benches.latency_large import measure_latency_large
 from bench.benches.observing import measure_observing
 from bench.benches.offline import measure_offline
 from bench.benches.persistent import measure_persistent
+from bench.benches.reconnect import measure_reconnect
 from bench.benches.remote_edge import measure_remote_edge
 from bench.benches.replay import measure_replay
 from bench.benches.retained import measure_retained
@@ -40,6 +41,8 @@ from bench.figures import Result
 
 BENCHES: dict[str, Callable[[Environment], Result]] = {
     "delivered": measure_delivered,
+    "reconnect": measure_reconnect,
+    "stack": measure_stack,
     # Those that need an idle stack run before those that leave a backlog.
     "latency": measure_latency,
     "persistent": measure_persistent,
@@ -71,6 +74,5 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "administration": measure_administration,
     "latency-large": measure_latency_large,
     "applications": measure_applications,
-    "stack": measure_stack,
 }
 """All benches by name."""

@@ -16,7 +16,7 @@ from bench.statistics import median
 _PEER = "mosquitto"
 _TRICKLE = 200  # messages a second at which latency is measured
 _COLD_SECONDS = 20.0
-_WARM_UP_SECONDS = 30.0  # at saturation, for the JIT compilers
+_WARM_UP_SECONDS = 90.0  # at saturation, for the JIT compilers
 _TIMEOUT_SECONDS = 300.0
 
 

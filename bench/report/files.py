@@ -29,12 +29,17 @@ def machine() -> str:
 
 def write_files(results: Sequence[Result], folder: Path) -> list[Path]:
     """Write all; returns the files, JSON and Markdown first."""
+    tables = write_tables(results, folder)
+    return [*tables, *(file for result in results for file in draw_plots(result, folder))]
+
+
+def write_tables(results: Sequence[Result], folder: Path) -> list[Path]:
+    """Write the JSON and the Markdown file, and return them."""
     folder.mkdir(parents=True, exist_ok=True)
     table, text = folder / "latest.json", folder / "latest.md"
     table.write_text(json.dumps(as_json(results), indent=1, ensure_ascii=False) + "\n")
     text.write_text(markdown(results, machine()) + "\n")
-    plots = [file for result in results for file in draw_plots(result, folder)]
-    return [table, text, *plots]
+    return [table, text]
 
 
 def as_json(results: Sequence[Result]) -> dict[str, Any]:
