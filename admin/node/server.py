@@ -6,6 +6,7 @@ import asyncio
 import gc
 import logging
 import os
+import resource
 import signal
 import threading
 from collections.abc import Callable
@@ -27,6 +28,7 @@ from telemetry.node.observed import Observed
 log = logging.getLogger(__name__)
 
 NodeConfig = GatewayConfig | CoordinatorConfig
+_MACOS_OPEN_MAX = 10_240  # macOS reports an unlimited hard limit, but rejects it as the soft one
 
 
 def run(config: NodeConfig) -> None:
@@ -36,11 +38,20 @@ def run(config: NodeConfig) -> None:
         GatewayError, CoordinatorError, KafkaIOError: It cannot start; the message says what to change.
         OSError: An address is unavailable.
     """
+    _raise_file_limit()
     previous, threading.excepthook = threading.excepthook, lambda died: _crash(died.exc_value)
     try:
         uvloop.run(serve(config))
     finally:
         threading.excepthook = previous
+
+
+def _raise_file_limit() -> None:
+    """Each connection takes a file descriptor, and the usual soft limit is 1,024."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = _MACOS_OPEN_MAX if hard == resource.RLIM_INFINITY else hard
+    if 0 <= soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def _crash(error: BaseException | None) -> NoReturn:

@@ -130,7 +130,8 @@ class GuardedPort:
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
                 return
             except OSError as error:  # out of descriptors or memory; an immediate retry would spin
-                log.warning("cannot accept connections: %s", error.strerror)
+                remedy = "; raise the hard limit (ulimit -Hn)" if error.errno == errno.EMFILE else ""
+                log.warning("cannot accept connections: %s%s", error.strerror, remedy)
                 self._pause(_ERROR_PAUSE)
                 return
             if rates is not None:
