@@ -40,7 +40,7 @@ class Provider(Protocol):
 
 
 @runtime_checkable
-class ConversingProvider(Provider, Protocol):
+class EnhancedProvider(Provider, Protocol):
     """A provider that also does enhanced authentication (section 4.12, MQTT 5.0)."""
 
     @property
@@ -67,7 +67,7 @@ class Chain:
     def __init__(self, providers: Sequence[Provider] = ()) -> None:
         """`providers` are tried in order."""
         self._providers = tuple(providers)
-        conversing = [each for each in providers if isinstance(each, ConversingProvider)]
+        conversing = [each for each in providers if isinstance(each, EnhancedProvider)]
         self._by_method = {method: each for each in conversing for method in each.methods}
 
     @property
@@ -97,7 +97,7 @@ class Chain:
     def new_conversation(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> Conversation | None:
-        """Start an exchange (see `ConversingProvider`); None if the method is unsupported (reason code 0x8C)."""
+        """Start an exchange (see `EnhancedProvider`); None if the method is unsupported (reason code 0x8C)."""
         provider = self._by_method.get(method)
         if provider is None:
             return None

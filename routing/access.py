@@ -10,7 +10,7 @@ from kafkaio.preflight import check_access
 def check_router_access(kafka: Kafka, topics: KafkaTopics) -> None:
     """Check the credentials and ACLs; an unreachable Kafka is not an error.
 
-    The router also writes its input and reads its output, for markers (passage.py).
+    The router also writes its input and reads its output, for markers (drain_barrier.py).
 
     Raises:
         KafkaAccessError: Kafka rejects the client.

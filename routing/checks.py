@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from routing.chronicle import STANDBY
+from routing.router_stats import STANDBY
 from routing.supervision import Supervisor
 from routing.watchdog import Watchdog
 from telemetry.health import Check, Failure
@@ -27,7 +27,7 @@ def readiness_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Ch
     """The checks of `/health/ready`."""
 
     def query() -> Failure | None:
-        if supervisor.chronicle.state == STANDBY:
+        if supervisor.stats.state == STANDBY:
             return _standby_failure(supervisor)
         if supervisor.query is None:
             return Failure("no query is running; messages wait in Kafka")
@@ -42,14 +42,14 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
     """The checks in the state record, which `sluicemq status` and the console show."""
 
     def routing() -> Failure | None:
-        if supervisor.chronicle.state == STANDBY:
+        if supervisor.stats.state == STANDBY:
             return _standby_failure(supervisor)
         failure = watchdog.routing
         is_sustained = failure is not None and time.time() - (failure.since or 0.0) >= REPORT_SECONDS
         return watchdog.stalled or (failure if is_sustained else None)
 
     def targets() -> Failure | None:
-        if supervisor.chronicle.state == STANDBY or not (paused := sorted(supervisor.plan.generation.paused)):
+        if supervisor.stats.state == STANDBY or not (paused := sorted(supervisor.plan.generation.paused)):
             return None
         more = f" and {len(paused) - _TOPICS_SHOWN} more" if len(paused) > _TOPICS_SHOWN else ""
         return Failure(
@@ -57,10 +57,10 @@ def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Che
         )
 
     def rollover() -> Failure | None:
-        chronicle = supervisor.chronicle
-        if chronicle.state == STANDBY or chronicle.failed_rollovers < REPORT_ROLLOVERS:
+        stats = supervisor.stats
+        if stats.state == STANDBY or stats.failed_rollovers < REPORT_ROLLOVERS:
             return None
-        return Failure(f"rollovers keep failing: {chronicle.last_failure}")
+        return Failure(f"rollovers keep failing: {stats.last_failure}")
 
     def hooks() -> Failure | None:
         error = supervisor.hooks.error if supervisor.hooks else None

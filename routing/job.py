@@ -176,7 +176,7 @@ def watch_hooks(spark: SparkSession, settings: Settings) -> HooksFile | None:
         hooks = Hooks(configuration)
         hooks.validate(spark, settings.topics)
         if hooks.kafka_topics and settings.rollover_seconds is not None:
-            # Markers cover only the broker's own Kafka topics (passage.py).
+            # Markers cover only the broker's own Kafka topics (drain_barrier.py).
             raise HooksError(
                 f"{settings.hooks_file}: a rule writes to a Kafka topic of your own; start the router with"
                 " --rollover pause"

@@ -13,7 +13,7 @@ from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
 from pyspark.sql.streaming.query import StreamingQuery
 
-from routing.chronicle import FAILED, STANDBY, STOPPED, Chronicle
+from routing.router_stats import FAILED, STANDBY, STOPPED, RouterStats
 from routing.survey import Survey
 from telemetry.registry import process_registry
 
@@ -22,25 +22,25 @@ _SECONDS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
 class _RoleCollector(Collector):
-    def __init__(self, chronicle: Chronicle) -> None:
-        self._chronicle = chronicle
+    def __init__(self, stats: RouterStats) -> None:
+        self._stats = stats
 
     def collect(self) -> Iterator[Metric]:
-        chronicle = self._chronicle
-        is_active = chronicle.is_active and chronicle.state not in (FAILED, STOPPED)
+        stats = self._stats
+        is_active = stats.is_active and stats.state not in (FAILED, STOPPED)
         yield GaugeMetricFamily(f"{PREFIX}active", "1 on the active router.", is_active)
         yield GaugeMetricFamily(
-            f"{PREFIX}standby", "1 on a router that is ready to take over.", chronicle.state == STANDBY
+            f"{PREFIX}standby", "1 on a router that is ready to take over.", stats.state == STANDBY
         )
-        yield CounterMetricFamily(f"{PREFIX}takeovers", "Takeovers from another router.", chronicle.takeovers)
+        yield CounterMetricFamily(f"{PREFIX}takeovers", "Takeovers from another router.", stats.takeovers)
 
 
 class RouterMetrics:
     """The router's registry, updated by the supervisor."""
 
-    def __init__(self, chronicle: Chronicle | None = None) -> None:
+    def __init__(self, stats: RouterStats | None = None) -> None:
         registry = self.registry = process_registry("router")
-        registry.register(_RoleCollector(chronicle or Chronicle()))
+        registry.register(_RoleCollector(stats or RouterStats()))
         self.generation = _gauge(registry, "generation", "Number of the current generation.")
         self.generation_began = _gauge(
             registry, "generation_start_time_seconds", "Start of the current generation, in Unix time."

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from routing.checks import liveness_checks, readiness_checks, reported_checks
-from routing.chronicle import FAILED
 from routing.jvm import Jvm
 from routing.metrics import PREFIX, last_progress
+from routing.router_stats import FAILED
+from routing.status_reporter import RouterReporter, describe
 from routing.supervision import Supervisor
-from routing.telling import Telling, describe
 from routing.watchdog import Watchdog
 from telemetry.addresses import Address
 from telemetry.health import Health
@@ -32,8 +32,8 @@ def observed(
 
     def give_up(reason: str) -> None:
         try:
-            supervisor.chronicle.last_failure = reason
-            supervisor.chronicle.enter(FAILED)
+            supervisor.stats.last_failure = reason
+            supervisor.stats.enter(FAILED)
             reporter.stop()
             sys.stderr.write(f"The router has stopped: {reason}\n")
             sys.stderr.flush()
@@ -42,7 +42,7 @@ def observed(
 
     watchdog = Watchdog(supervisor, give_up, awaits_jvm=lambda: jvm.is_awaited)
     state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)), router_id)
-    reporter = Telling(supervisor.kafka, supervisor.topics.states, state, supervisor.chronicle.changed)
+    reporter = RouterReporter(supervisor.kafka, supervisor.topics.states, state, supervisor.stats.changed)
     registry = supervisor.metrics.registry
     registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
     ready = readiness_checks(supervisor, watchdog)

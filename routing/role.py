@@ -16,8 +16,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from routing.chronicle import STANDBY, Chronicle
 from routing.election import Election
+from routing.router_stats import STANDBY, RouterStats
 
 WARM_UP_SECONDS = 120.0
 """A first query that has not caught up by then only duplicates the active router's work on a backlog."""
@@ -37,7 +37,7 @@ class Role:
     """Applies the election's result in the supervisor's thread."""
 
     election: Election
-    chronicle: Chronicle
+    stats: RouterStats
     announce: Callable[[bool], None]
     """Called with True when the router is active and has caught up, and with False when it stands by."""
     stopping: threading.Event = field(default_factory=threading.Event)
@@ -74,8 +74,8 @@ class Role:
         )
         if not election.is_won:
             return
-        if not self.chronicle.is_active:
-            self.chronicle.activated(took_over=election.has_met_peer)
+        if not self.stats.is_active:
+            self.stats.activated(took_over=election.has_met_peer)
         if election.is_caught_up:
             self._announce(True)
 
@@ -84,7 +84,7 @@ class Role:
         if self._warm_at:  # no query has caught up, so it is unknown whether Spark can run a task
             keep_warm()
         _log.info("Another router is active; standing by")
-        self.chronicle.enter(STANDBY)
+        self.stats.enter(STANDBY)
         self._announce(False)
         due_at = time.monotonic() + KEEP_WARM_SECONDS
         while not self.election.is_won:

@@ -30,15 +30,15 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from routing.access import check_router_access
-from routing.chronicle import FAILED, RUNNING, STOPPED, WAITING, Chronicle
+from routing.drain_barrier import DrainBarrier
 from routing.election import Election
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
 from routing.hooks.reloading import HooksFile
 from routing.metrics import RouterMetrics
-from routing.passage import Passage
 from routing.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.role import Role
+from routing.router_stats import FAILED, RUNNING, STOPPED, WAITING, RouterStats
 
 MAX_FAILURES = 5
 """Consecutive failures, with Kafka reachable, before the router exits."""
@@ -94,7 +94,7 @@ class Supervisor:
     """Queries started while no other was routing."""
     stall: str | None = None
     """Set by the watchdog to the reason for a restart; cleared when the query has stopped."""
-    chronicle: Chronicle = field(default_factory=Chronicle)
+    stats: RouterStats = field(default_factory=RouterStats)
     _announced: bool = False
     _failures: int = 0
     _stale_check_at: float = 0.0
@@ -102,8 +102,8 @@ class Supervisor:
     _known_topics: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.metrics = RouterMetrics(self.chronicle)
-        self.role = Role(self.election, self.chronicle, self._announce)
+        self.metrics = RouterMetrics(self.stats)
+        self.role = Role(self.election, self.stats, self._announce)
         self._stopping = self.role.stopping
         self._planner = Planner(
             self.kafka,
@@ -131,10 +131,10 @@ class Supervisor:
             with self.heartbeats():
                 self._run()
         except BaseException as error:
-            self.chronicle.last_failure = str(error)
-            self.chronicle.enter(FAILED)
+            self.stats.last_failure = str(error)
+            self.stats.enter(FAILED)
             raise
-        self.chronicle.enter(STOPPED)
+        self.stats.enter(STOPPED)
 
     def _run(self) -> None:
         while not self._stopping.is_set():
@@ -188,7 +188,7 @@ class Supervisor:
 
     def _start(self, plan: QueryPlan) -> StreamingQuery:
         query = self.start(plan)
-        self.chronicle.query_started()
+        self.stats.query_started()
         self.metrics.began(plan.generation.number)
         return query
 
@@ -209,7 +209,7 @@ class Supervisor:
             self._follow_role(query)
             if not self.election.is_won or self._stopping.is_set():
                 continue
-            self.chronicle.enter(RUNNING)
+            self.stats.enter(RUNNING)
             if self.hooks and self.hooks.poll():
                 self._planner.save(self.plan, self._prove(query))  # shortens the replay
                 return False
@@ -219,7 +219,7 @@ class Supervisor:
                 continue
             if self.rollover_seconds is None:
                 progress = query.lastProgress
-                self.chronicle.progressed(progress, self.topics.publishes)
+                self.stats.progressed(progress, self.topics.publishes)
                 if is_outdated or (progress is not None and self._planner.has_new_shapes(self.plan)):
                     _log.info("Target topics or filter shapes have changed; restarting the query")
                     return False
@@ -238,11 +238,11 @@ class Supervisor:
         self.role.follow()
         if not election.is_caught_up and query.status["isTriggerActive"]:
             if election.is_won:
-                self.chronicle.enter(RUNNING)
+                self.stats.enter(RUNNING)
                 self._announce_start()
             if election.is_contested:
-                with self._passage(self.plan, lambda: self._is_interrupted(query)) as passage:
-                    election.is_caught_up = passage.is_live(self.plan.generation.number, SECONDS_TO_PASS)
+                with self._barrier(self.plan, lambda: self._is_interrupted(query)) as barrier:
+                    election.is_caught_up = barrier.is_live(self.plan.generation.number, SECONDS_TO_PASS)
             else:
                 election.is_caught_up = True  # no other router waits for the evidence
         self.role.follow()
@@ -267,7 +267,7 @@ class Supervisor:
     def _roll_over(self, query: StreamingQuery, is_urgent: bool) -> StreamingQuery | None:
         """Let the next generation take over; None if `query` has to continue."""
         began_at = time.monotonic()
-        self.chronicle.rollover_began()
+        self.stats.rollover_began()
         successor = None
         try:
             proven = self._prove(query)
@@ -278,22 +278,22 @@ class Supervisor:
             _log.warning(
                 "Rollover failed; generation %d continues: %s", self.plan.generation.number, failure.summary
             )
-            self.chronicle.rollover_failed(failure.summary)
+            self.stats.rollover_failed(failure.summary)
             self._planner.avoid(failure)
         seconds = time.monotonic() - began_at
         self._stale_check_at = time.monotonic() + (
             RETRY_SECONDS if successor is None else REST_FACTOR * seconds
         )
         self.metrics.rolled_over(None if successor is None else seconds)
-        self.chronicle.rollover_ended(None if successor is None else self.plan.generation.offsets)
+        self.stats.rollover_ended(None if successor is None else self.plan.generation.offsets)
         return successor
 
     def _prove(self, query: StreamingQuery) -> dict[int, int] | None:
         if self._planner.targets.unavailable - self.plan.skipped:
             return None  # their markers would not be answered
         began_at = time.monotonic()
-        with self._passage(self.plan, lambda: self._is_interrupted(query)) as passage:
-            proven = passage.passed(self.plan.generation.number, SECONDS_TO_PASS)
+        with self._barrier(self.plan, lambda: self._is_interrupted(query)) as barrier:
+            proven = barrier.passed(self.plan.generation.number, SECONDS_TO_PASS)
         if proven is None:
             _log.info("Generation %d is behind, or there is no gateway", self.plan.generation.number)
         else:
@@ -304,10 +304,10 @@ class Supervisor:
         """Run a successor beside `query` until it has caught up, then stop `query`."""
         successor = self._start(plan)
         try:
-            with self._passage(
+            with self._barrier(
                 plan, lambda: self._is_interrupted(query) or not successor.isActive
-            ) as passage:
-                while not passage.is_live(plan.generation.number, SECONDS_TO_PASS):
+            ) as barrier:
+                while not barrier.is_live(plan.generation.number, SECONDS_TO_PASS):
                     if successor.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
                         raise QueryError("the next generation ended before it had caught up")
                     if self._is_interrupted(query):
@@ -326,9 +326,9 @@ class Supervisor:
         _discard(query, previous)
         return successor
 
-    def _passage(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> contextlib.closing[Passage]:
+    def _barrier(self, plan: QueryPlan, cancelled: Callable[[], bool]) -> contextlib.closing[DrainBarrier]:
         return contextlib.closing(
-            Passage(self.kafka, self.topics, cancelled, plan.skipped, self._known_topics)
+            DrainBarrier(self.kafka, self.topics, cancelled, plan.skipped, self._known_topics)
         )
 
     def _is_interrupted(self, query: StreamingQuery) -> bool:
@@ -340,7 +340,7 @@ class Supervisor:
             _log.info("Generation %d has ended: %s", self.plan.generation.number, failure.summary)
             return
         self.metrics.failures.inc()
-        self.chronicle.query_ended(failure.summary)
+        self.stats.query_ended(failure.summary)
         if self._planner.avoid(failure):
             return
         _log.error("The query failed: %s", failure.summary)
@@ -359,7 +359,7 @@ class Supervisor:
                 self._planner.prepare(old_checkpoint)
                 return
             except RouteTableError as error:
-                self.chronicle.enter(WAITING)
+                self.stats.enter(WAITING)
                 _log.error("waiting for Kafka at %s: %s", self.kafka, error)
             if not self._stopping.wait(BACK_OFF_SECONDS):
                 check_router_access(self.kafka, self.topics)

@@ -14,8 +14,8 @@ import time
 from collections.abc import Callable, Iterator
 
 from kafkaio import KafkaException
-from routing.chronicle import STANDBY, WAITING
-from routing.passage import Passage
+from routing.drain_barrier import DrainBarrier
+from routing.router_stats import STANDBY, WAITING
 from routing.supervision import Supervisor
 from telemetry.health import Failure
 
@@ -55,7 +55,7 @@ class Watchdog:
         self._hung_checks = 0
         self._reachable_at = clock()
         self._stopping = threading.Event()
-        self._passage = self._connect()
+        self._barrier = self._connect()
         self._output: int | None = None
         self._quiet_since = clock()
         self._cold_starts = supervisor.cold_starts
@@ -80,7 +80,7 @@ class Watchdog:
     def check(self) -> None:
         """Send one round of markers, and act on the result."""
         supervisor = self._supervisor
-        if supervisor.chronicle.state == STANDBY:
+        if supervisor.stats.state == STANDBY:
             self.routing = self.stalled = self._output = None
         else:
             self._check_routing()
@@ -90,7 +90,7 @@ class Watchdog:
         quiet = self._clock() - (self._reachable_at if self._output is None else self._quiet_since)
         supervisor.election.is_stuck = self.stalled is not None or quiet >= STUCK_SHARE * self._stall_seconds
 
-        lingers = supervisor.role.is_superseded and supervisor.chronicle.state not in (STANDBY, WAITING)
+        lingers = supervisor.role.is_superseded and supervisor.stats.state not in (STANDBY, WAITING)
         is_hung = self.routing is None and (lingers or self._awaits_jvm())
         self._hung_checks = self._hung_checks + 1 if is_hung else 0
         if self._hung_checks >= HUNG_CHECKS:
@@ -101,36 +101,36 @@ class Watchdog:
         if self._cold_starts != self._supervisor.cold_starts:
             self._cold_starts, self._starting_since = self._supervisor.cold_starts, self._clock()
             self._stall_seconds = START_SECONDS
-        self._passage.skipped = plan.skipped
+        self._barrier.skipped = plan.skipped
         try:
-            if not self._passage.has_node():
+            if not self._barrier.has_node():
                 self.routing = self.stalled = self._output = None  # there is nobody to route to
                 return
-            if self._passage.probe(SECONDS_TO_ROUTE):
+            if self._barrier.probe(SECONDS_TO_ROUTE):
                 self._answered()
                 return
-            output = self._passage.output_size(plan.generation.resumed)
+            output = self._barrier.output_size(plan.generation.resumed)
         except KafkaException as error:
             self._fail(f"Kafka is unavailable: {error.args[0].str()}")
             self._output = self.stalled = None  # a restart would not help
             return
         self._fail(f"a message has not come through the router within {SECONDS_TO_ROUTE:.0f} s")
-        if output != self._output or self._supervisor.chronicle.state == WAITING:
+        if output != self._output or self._supervisor.stats.state == WAITING:
             self._output, self._quiet_since, self.stalled = output, self._clock(), None
         else:
             self._escalate(self._clock() - self._quiet_since)
 
-    def _connect(self) -> Passage:
-        return Passage(self._supervisor.kafka, self._supervisor.topics, self._stopping.is_set)
+    def _connect(self) -> DrainBarrier:
+        return DrainBarrier(self._supervisor.kafka, self._supervisor.topics, self._stopping.is_set)
 
     def _run(self) -> None:
         try:
             while not self._stopping.wait(1.0 if self.routing else INTERVAL_SECONDS):
                 self.check()
                 if self.routing:  # its own clients may be at fault, with stale metadata
-                    self._passage.close()
-                    self._passage = self._connect()
-            self._passage.close()
+                    self._barrier.close()
+                    self._barrier = self._connect()
+            self._barrier.close()
         except Exception as error:  # its last result must not pass for health
             _log.exception("The watchdog failed")
             self._give_up(f"its watchdog failed: {error!r}")

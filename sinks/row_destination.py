@@ -142,7 +142,7 @@ def parse_row_sink(
     parser.add_argument(
         "--database",
         metavar="URL",
-        help=f"sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DATABASE; or set {variable} "
+        help=f"an SQLAlchemy URL, such as postgresql://USER:PASSWORD@HOST/DATABASE; or set {variable} "
         "to keep passwords out of the process list",
     )
     parser.add_argument(

@@ -92,9 +92,9 @@ def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions)
 def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     """Replay and print the results; return whether all checks passed."""
     # Imported late, so that --help stays fast.
-    from admin.demo.replay import Journey, deliveries_of, replay
+    from admin.demo.replay import RoamingScript, deliveries_of, replay
     from admin.demo.report import closing_line, closing_table, shown_progress
-    from admin.demo.traveller import Stage
+    from admin.demo.roaming import Stage
 
     gw1, gw2, edge = stack.mqtt
     out.print(
@@ -109,8 +109,8 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
         out.print(description, style="bold")
 
     kill = f"{gw2.node} is killed; the roaming device goes to {gw1.node}"
-    journeys = [
-        Journey(
+    scripts = [
+        RoamingScript(
             _DEVICE,
             gw2,
             [
@@ -121,7 +121,7 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
             ],
             announce,
         ),
-        Journey(
+        RoamingScript(
             _APPLICATION,
             gw2,
             [
@@ -131,9 +131,9 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
             announce,
         ),
     ]
-    total = deliveries_of(readings, travellers=len(journeys))
+    total = deliveries_of(readings, roamers=len(scripts))
     with shown_progress(out, len(readings), total) as progress:
-        outcome = asyncio.run(replay(readings, rate, edge, gw1, progress, journeys))
+        outcome = asyncio.run(replay(readings, rate, edge, gw1, progress, scripts))
     out.print(closing_table(outcome))
     out.print(closing_line(outcome), style="green" if outcome.holds else "bold red")
     return outcome.holds

@@ -10,7 +10,7 @@ from typing import Any
 
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
-from admin.demo.traveller import Milestones, Stage, Traveller
+from admin.demo.roaming import PublishCounter, RoamingClient, Stage
 from admin.demo.verdict import Arrival, Sent, Verdict, judge
 from admin.stack.gateway import MqttAddress
 from contracts.topics import matches
@@ -59,7 +59,7 @@ class Subscriber:
 
 
 @dataclass(frozen=True)
-class Journey:
+class RoamingScript:
     """The script of a roaming client, which subscribes to all readings at QoS 2 with a persistent session."""
 
     name: str
@@ -98,7 +98,7 @@ async def replay(
     publish_at: MqttAddress,
     subscribe_at: MqttAddress,
     progress: Progress = lambda _published, _acknowledged, _delivered: None,
-    journeys: Sequence[Journey] = (),
+    scripts: Sequence[RoamingScript] = (),
     idle_timeout: float = IDLE_TIMEOUT,
 ) -> Outcome:
     """Publish `rate` readings per second, and wait until every subscriber has each topic's end marker.
@@ -111,22 +111,20 @@ async def replay(
         OSError: A gateway is unreachable.
     """
     subscribers = [Subscriber(filter, qos) for filter in FILTERS for qos in (0, 1, 2)]
-    milestones = Milestones()
+    milestones = PublishCounter()
     began_at = time.perf_counter()
     clients: list[Client] = []
-    travellers: list[Traveller] = []
+    roamers: list[RoamingClient] = []
     travelling: list[asyncio.Task[None]] = []
     try:
         clients += [await _subscribe(subscriber, subscribe_at) for subscriber in subscribers]
-        for journey in journeys:
-            subscriber = Subscriber(_EVERYTHING, 2, open_topics=set(TOPICS), note=f"({journey.name})")
+        for script in scripts:
+            subscriber = Subscriber(_EVERYTHING, 2, open_topics=set(TOPICS), note=f"({script.name})")
             subscribers.append(subscriber)
-            traveller = Traveller(journey.name, _EVERYTHING, 2, subscriber.take)
-            travellers.append(traveller)
-            await traveller.begin(journey.start)
-            travelling.append(
-                asyncio.create_task(traveller.travel(journey.stages, milestones, journey.report))
-            )
+            roamer = RoamingClient(script.name, _EVERYTHING, 2, subscriber.take)
+            roamers.append(roamer)
+            await roamer.begin(script.start)
+            travelling.append(asyncio.create_task(roamer.travel(script.stages, milestones, script.report)))
         devices = {topic: await _connect(topic.split("/")[1], publish_at) for topic in TOPICS}
         clients += devices.values()
 
@@ -141,7 +139,7 @@ async def replay(
         for task in travelling:
             task.cancel()
         await asyncio.gather(*travelling, return_exceptions=True)
-        clients += [traveller.client for traveller in travellers if traveller.client]
+        clients += [roamer.client for roamer in roamers if roamer.client]
         for client in clients:
             client.drop()
     done = [future for future in acknowledgements if future.done() and not future.exception()]
@@ -154,10 +152,10 @@ async def replay(
     return Outcome(verdicts, len(sent), acknowledged, last_at - (sent[0].at if sent else began_at))
 
 
-def deliveries_of(readings: Sequence[Reading], travellers: int = 0) -> int:
+def deliveries_of(readings: Sequence[Reading], roamers: int = 0) -> int:
     """The expected number of deliveries across all subscribers."""
     fixed = sum(3 for reading in readings for filter in FILTERS if matches(filter, reading.topic))
-    return fixed + travellers * len(readings)
+    return fixed + roamers * len(readings)
 
 
 async def _connect(

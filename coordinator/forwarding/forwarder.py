@@ -26,7 +26,7 @@ _SETTINGS = {"fetch.wait.max.ms": 300}  # a new partition waits for the fetch in
 
 
 @dataclass(eq=False)
-class Tenure:
+class OwnershipTerm:
     """One period of owning a partition."""
 
     start: Position | None
@@ -37,7 +37,7 @@ class Tenure:
 
 
 class _Owned(NamedTuple):
-    tenure: Tenure
+    tenure: OwnershipTerm
     partition: ForwardedPartition
     version: int
     """The reader's earlier batches belong to an earlier tenure."""
@@ -75,7 +75,9 @@ class Forwarder:
         self.apply({}, {})
         await asyncio.gather(asyncio.to_thread(self._reader.stop), asyncio.to_thread(self._ranges.stop))
 
-    def apply(self, tenures: Mapping[int, Tenure], updates: Mapping[int, Sequence[StreamUpdate]]) -> None:
+    def apply(
+        self, tenures: Mapping[int, OwnershipTerm], updates: Mapping[int, Sequence[StreamUpdate]]
+    ) -> None:
         """Adopt the current assignment, handle the edges' requests, and run the timers."""
         for number, owned in list(self._owned.items()):
             if tenures.get(number) is not owned.tenure:
@@ -91,7 +93,7 @@ class Forwarder:
             for owned in self._owned.values():
                 owned.partition.tick(now)
 
-    def _take_over(self, number: int, tenure: Tenure) -> None:
+    def _take_over(self, number: int, tenure: OwnershipTerm) -> None:
         cursor = Cursor(number, tenure.start, self._counters)
         partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end)
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))

@@ -14,7 +14,7 @@ from contracts.errors import RecordError
 from contracts.link import messages
 from contracts.persisted_log import Position, Repeats
 from coordinator.context import CoordinatorContext
-from coordinator.forwarding.forwarder import Forwarder, Tenure
+from coordinator.forwarding.forwarder import Forwarder, OwnershipTerm
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.errors import OffsetsRewoundError
@@ -39,7 +39,7 @@ def check_position(topic: str, partition: int, stored: Position | None, end: int
         )
 
 
-class ForwarderRole(Role[Tenure]):
+class ForwarderRole(Role[OwnershipTerm]):
     """Passes the assignment and the edges' requests to the forwarder in the event loop. It commits nothing."""
 
     def __init__(self, context: CoordinatorContext, store: Store, forwarder: Forwarder) -> None:
@@ -58,15 +58,15 @@ class ForwarderRole(Role[Tenure]):
         )
         self.worker = GroupWorker(spec, self)
 
-    def load(self, takeover: Takeover) -> Tenure:
+    def load(self, takeover: Takeover) -> OwnershipTerm:
         """Skip earlier requests: the next heartbeats make every edge attach again."""
         number, topic = takeover.partition, self._topics.persisted
         stored = self._start(takeover)
         end = takeover.offsets.end(topic, number)
         check_position(topic, number, stored, end)
-        return Tenure(stored, end, takeover.offsets.end(self._topics.attachments, number))
+        return OwnershipTerm(stored, end, takeover.offsets.end(self._topics.attachments, number))
 
-    def process(self, batch: GroupBatch[Tenure]) -> None:
+    def process(self, batch: GroupBatch[OwnershipTerm]) -> None:
         """Wait for the event loop, so that a blocked one is reported and loses its partitions (I16)."""
         updates = {number: list(self._decode(records)) for number, records in batch.records.items()}
         applied = threading.Event()
@@ -78,7 +78,7 @@ class ForwarderRole(Role[Tenure]):
         for number, records in batch.records.items():
             batch.states[number].next_offset = offset_of(records[-1]) + 1
 
-    def idle_seconds(self, states: Collection[Tenure]) -> float:  # noqa: ARG002
+    def idle_seconds(self, states: Collection[OwnershipTerm]) -> float:  # noqa: ARG002
         """See `Role`."""
         return _IDLE
 

@@ -7,7 +7,7 @@ import time
 from prometheus_client import Histogram
 
 from contracts.state_record import Latency, RouterSeen, percentile
-from coordinator.publishing.probing import Probing
+from coordinator.publishing.probing import Prober
 from coordinator.publishing.router_view import RouterView
 from telemetry.counters import Counters
 from telemetry.health import Failure
@@ -20,7 +20,7 @@ _BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5
 """Seconds: from an idle router to a restarted one."""
 
 
-def router_indicators(counters: Counters, probing: Probing, view: RouterView) -> Indicators:
+def router_indicators(counters: Counters, probing: Prober, view: RouterView) -> Indicators:
     """Start measuring the router."""
     latencies = Histogram(
         f"{PREFIX}router_probe_latency_seconds",
@@ -41,7 +41,7 @@ def router_indicators(counters: Counters, probing: Probing, view: RouterView) ->
     )
 
 
-def router_failure(probing: Probing) -> Failure | None:
+def router_failure(probing: Prober) -> Failure | None:
     """See `telemetry.health.Check`."""
     seconds = probing.waiting_for or 0.0
     if not probing.has_answer:

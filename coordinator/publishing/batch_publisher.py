@@ -20,7 +20,7 @@ from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
 from contracts.will_record import WILL
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delaying import DelayedSlot, Delaying, SpooledMessage
+from coordinator.publishing.delaying import DelayedPublisher, DelayedSlot, SpooledMessage
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders
 from kafkaio import KafkaError, Message
@@ -51,7 +51,7 @@ class Prepared(NamedTuple):
 class BatchPublisher:
     """For one thread. Methods block, and raise `KafkaException` or `KafkaNotReadyError`; abort the transaction then."""
 
-    def __init__(self, context: CoordinatorContext, routes: RouteHeaders, delaying: Delaying) -> None:
+    def __init__(self, context: CoordinatorContext, routes: RouteHeaders, delaying: DelayedPublisher) -> None:
         self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
         self._routes, self._delaying = routes, delaying
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES

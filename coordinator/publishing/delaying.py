@@ -32,7 +32,7 @@ class SpooledMessage(InboundMessage):
         return int(first(self.headers, PUBLISHED_AT) or 0)
 
 
-class Delaying:
+class DelayedPublisher:
     """Any thread may use it."""
 
     def __init__(self, partitioner: TopicPartitioner, quota: DelayedQuota) -> None:

@@ -10,7 +10,7 @@ from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
 from kafkaio import KafkaError, Message
 
-_SEQUENCE = 0  # `Probing` counts from 1, so it does not mistake these answers for its own
+_SEQUENCE = 0  # `Prober` counts from 1, so it does not mistake these answers for its own
 _PAUSE = 0.05  # seconds between the probes of one edge, and before a rejected one is retried
 
 

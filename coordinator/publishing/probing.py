@@ -9,7 +9,7 @@ from functools import partial
 
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
-from coordinator.publishing.pruning import Pruning
+from coordinator.publishing.pruning import RoutePruner
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message
@@ -23,7 +23,7 @@ _IDLE = 10  # intervals between probes while there is no route to prune
 _UNRESPONSIVE = 10  # this many outstanding probes mean that the router is down
 
 
-class Probing:
+class Prober:
     """Sends a probe to every partition of `tbmq.msg.all` at a steady interval."""
 
     def __init__(
@@ -40,7 +40,7 @@ class Probing:
         self._topic, self._partitions, self._node = topic, source_partitions, node
         self._appender = appender
         self._routes = routes
-        self._pruning = Pruning(topic, source_partitions, appender, routes)
+        self._pruning = RoutePruner(topic, source_partitions, appender, routes)
         self._view = view
         self._interval = interval
         self._on_first_answer = on_first_answer

@@ -17,7 +17,7 @@ from kafkaio.appender import Appender
 log = logging.getLogger(__name__)
 
 
-class Pruning:
+class RoutePruner:
     """Has at most one fence in flight."""
 
     def __init__(self, topic: str, source_partitions: int, appender: Appender, routes: PendingRoutes) -> None:

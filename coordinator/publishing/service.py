@@ -13,13 +13,13 @@ from contracts.ordering import TopicPartitioner
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.delaying import DelayedPublisher
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.end_offsets import EndOffsets
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions
-from coordinator.publishing.probing import Probing
+from coordinator.publishing.probing import Prober
 from coordinator.publishing.publisher import Publisher
 from coordinator.publishing.qos2_recovery import Qos2Recovery
 from coordinator.publishing.router_view import RouterView
@@ -45,7 +45,7 @@ class PublishingService:
         self._context, self._subscriptions = context, subscriptions
         self._readers: list[LogTail | LogReader] = []
         self.quota = DelayedQuota(context.config.delayed_max)
-        self._delaying = Delaying(
+        self._delaying = DelayedPublisher(
             TopicPartitioner(context.partitioner.rules, partitions[topics.delayed]), self.quota
         )
         self._ends = EndOffsets(kafka)
@@ -72,7 +72,7 @@ class PublishingService:
         }
         self._edge_probes = EdgeProbes(context)
         self.router_view = RouterView(partitions[topics.publishes], partitions[topics.subscriptions])
-        self.probing = Probing(
+        self.probing = Prober(
             topics.publishes,
             partitions[topics.publishes],
             context.node,

@@ -10,7 +10,7 @@ import time
 from collections.abc import Collection
 
 from coordinator.sessions.leases import Leases
-from coordinator.sessions.membership import Absences, processes_of
+from coordinator.sessions.membership import AbsenceTracker, processes_of
 from coordinator.sessions.ownership import Process
 from kafkaio.groups.members import GroupDescriber
 
@@ -27,7 +27,7 @@ class Liveness:
         self.joined = threading.Event()
         """Set once this node is a member."""
         self._describer, self._leases, self._me = describer, leases, me
-        self._absences = Absences(me)
+        self._absences = AbsenceTracker(me)
         self._watched: frozenset[Process] = frozenset()
         self._without_lease: set[Process] = set()
         self._lost: set[Process] = set()

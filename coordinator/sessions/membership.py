@@ -17,7 +17,7 @@ RECOVERY = 20.0
 """Seconds after the last sign of Kafka trouble in which no node is lost: three request timeouts and a join."""
 
 
-class Absences:
+class AbsenceTracker:
     """Follows the group over time. Times are seconds on a monotonic clock."""
 
     def __init__(self, me: Process, grace: float = GRACE) -> None:

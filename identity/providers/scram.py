@@ -62,7 +62,7 @@ class ScramProvider:
     def new_conversation(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> ScramConversation:
-        """See `identity.chain.ConversingProvider`."""
+        """See `identity.chain.EnhancedProvider`."""
         return ScramConversation(self, method, attempt, username)
 
     async def close(self) -> None:

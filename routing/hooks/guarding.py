@@ -2,7 +2,7 @@
 
 A hook is a chain of projections, filters and left joins to static tables: one row in, at most one row out, in the same
 task, in order. Everything else is rejected. Per-message Python would slow real-time mode; a shuffle or state would
-break ordering and the drain barrier (routing.passage); a nondeterministic expression would change a message that is
+break ordering and the drain barrier; a nondeterministic expression would change a message that is
 routed again after a crash.
 """
 

@@ -40,7 +40,7 @@ class Deployment:
         listening = await asyncio.gather(*(gateway.start() for gateway in gateways))
         addresses = [MqttAddress(node, *address) for node, address in zip(nodes, listening, strict=True)]
         self.connected = [
-            await self.stack.enter_async_context(self.members.member(address, node, lasting=False))
+            await self.stack.enter_async_context(self.members.member(address, node, persistent=False))
             for node, address in zip(nodes, addresses, strict=True)
         ]
         await self.deliver(4)

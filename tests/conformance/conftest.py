@@ -7,4 +7,4 @@ import pytest
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """For `make conformance`."""
-    parser.addoption("--write-conformance", action="store_true", help="write docs/conformance.md anew")
+    parser.addoption("--write-conformance", action="store_true", help="write docs/conformance.md again")

@@ -69,7 +69,7 @@ def test_offsets_of_different_partitions_are_not_compared() -> None:
     assert held(view, "t") == 3
 
 
-def test_an_expired_message_is_removed_and_its_tombstone_is_known() -> None:  # M20
+def test_an_expired_message_is_removed_and_its_tombstone_is_known() -> None:
     view = RetainedView()
     view.take(retained("t", 1, expiry=20, published_at_ms=1_000), 2_000)
     view.take(retained("stays", 2), 2_000)

@@ -124,7 +124,7 @@ def test_deep_topics_are_compared_a_few_at_a_time() -> None:
     assert [value for value in values if value is not None] == [7]
 
 
-def test_topics_of_maximum_depth_are_indexed() -> None:  # M09
+def test_topics_of_maximum_depth_are_indexed() -> None:
     index: TopicIndex[str] = TopicIndex()
     topic = "/" * 65_535
     index.put(topic, "deep")

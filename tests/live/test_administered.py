@@ -153,5 +153,5 @@ async def sent_away_and_cleared(
     await operator.do("DELETE", "/client", params=where)
     assert await back.client.ended == 0x98
     assert (await operator.ask("GET", "/client", params=where)).status_code == 404
-    anew = await connect(gw2, client_id=peer.client_id, clean_start=False)
-    assert not anew.client.connected.result().session_present
+    fresh = await connect(gw2, client_id=peer.client_id, clean_start=False)
+    assert not fresh.client.connected.result().session_present

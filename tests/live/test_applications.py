@@ -17,7 +17,7 @@ from kafkaio.topics import create_topics
 from tests.live.conftest import Connecting
 from tests.live.device import V3_1_1, V5, device, numbered, publish_all
 from tests.live.peers import Peer, eventually
-from tests.live.test_shared import LASTING, taken, together
+from tests.live.test_shared import PERSISTENT, taken, together
 from tests.new_topics import await_leaders
 
 pytestmark = pytest.mark.live
@@ -169,7 +169,7 @@ async def test_applications_share_a_subscription(
         return [str(number) for number in range(begin, end)]
 
     async def member(at: MqttAddress, client_id: str) -> Peer:
-        peer: Peer = await connect(at, client_id=client_id, clean_start=False, properties=LASTING)
+        peer: Peer = await connect(at, client_id=client_id, clean_start=False, properties=PERSISTENT)
         return peer
 
     members = [await member(at, name) for at, name in zip((gw1, gw1, gw2), names, strict=True)]

@@ -46,9 +46,9 @@ class Device:
 
     def connect(self) -> None:
         self.visitor.button("Connect").click()
-        self.is_told("Connected")
+        self.is_notified("Connected")
 
-    def is_told(self, state: str) -> None:
+    def is_notified(self, state: str) -> None:
         expect(self.page.get_by_role("status").filter(has_text=re.compile(f"^{state}$"))).to_be_visible()
 
     def subscribe(self, topic_filter: str) -> None:
@@ -109,7 +109,7 @@ def test_inspect_and_manage_a_client(ann: Visitor, device: Device, unique: Calla
     ann.button("Disconnect").click()
     ann.dialog().get_by_role("button", name="Disconnect").click()
     expect(ann.dialog()).to_be_hidden()
-    device.is_told("Not connected")
+    device.is_notified("Not connected")
     expect(device.page.get_by_role("alert")).to_contain_text("reason 152")
     expect(ann.page.get_by_text("Offline")).to_be_visible()
 

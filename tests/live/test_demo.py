@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from admin.demo.readings import first_readings
-from admin.demo.replay import Journey, replay
-from admin.demo.traveller import Stage
+from admin.demo.replay import RoamingScript, replay
+from admin.demo.roaming import Stage
 from admin.stack.gateway import MqttAddress
 
 pytestmark = pytest.mark.live
@@ -32,14 +32,14 @@ async def test_roaming_clients_receive_every_message(gw1: MqttAddress, gw2: Mqtt
     told: list[str] = []
     stages = [Stage(200, None, "offline"), Stage(500, gw2, "elsewhere"), Stage(700, gw1, "back")]
     elsewhere = [Stage(300, None, "stopped"), Stage(800, gw2, "resumed")]
-    journeys = [
-        Journey("traveller", gw1, stages, told.append),
-        Journey("application", gw1, elsewhere, told.append),
+    scripts = [
+        RoamingScript("roamer", gw1, stages, told.append),
+        RoamingScript("application", gw1, elsewhere, told.append),
     ]
-    outcome = await replay(first_readings(1_000), 500, gw1, gw2, journeys=journeys)
+    outcome = await replay(first_readings(1_000), 500, gw1, gw2, scripts=scripts)
     assert outcome.holds
     # The two travel independently.
     for story in (["offline", "elsewhere", "back"], ["stopped", "resumed"]):
         assert [step for step in told if step in story] == story
     travelled = [(verdict.note, verdict.delivered) for verdict in outcome.verdicts[-2:]]
-    assert travelled == [("(traveller)", 1_000), ("(application)", 1_000)]
+    assert travelled == [("(roamer)", 1_000), ("(application)", 1_000)]

@@ -18,8 +18,11 @@ pytestmark = pytest.mark.live
 async def test_only_the_holder_gets_messages(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, expiry: int
 ) -> None:
-    lasting = Properties(session_expiry_interval=expiry)
-    first, second = await connect(gw1, V5, properties=lasting), await connect(gw2, V5, properties=lasting)
+    persistent = Properties(session_expiry_interval=expiry)
+    first, second = (
+        await connect(gw1, V5, properties=persistent),
+        await connect(gw2, V5, properties=persistent),
+    )
     publisher = await connect(gw1)
     wanted = Subscription(f"$exclusive/{topic.split('/')[0]}/+", 1)
     fence = sibling(topic, f"{topic}/fence")

@@ -101,17 +101,15 @@ CASES = [
     Case(
         "M06d control: a property length in one byte", 5, "32070001700009 0078", "40020009|40030009.*", False
     ),
-    Case("M31 5: PUBREL of an unknown id", 5, "62021234", "7003123492|700412349200", False),
-    Case("M31 3.1.1: PUBREL of an unknown id", 4, "62021234", "70021234", False),
-    Case("M31 5: PUBREL with wrong flags", 5, "60021234", MALFORMED, True),
-    Case("M31 3.1.1: PUBREL with wrong flags", 4, "60021234", "", True),
+    Case("5: PUBREL of an unknown id", 5, "62021234", "7003123492|700412349200", False),
+    Case("3.1.1: PUBREL of an unknown id", 4, "62021234", "70021234", False),
+    Case("5: PUBREL with wrong flags", 5, "60021234", MALFORMED, True),
+    Case("3.1.1: PUBREL with wrong flags", 4, "60021234", "", True),
     Case("M35c 5: Receive Maximum 0", None, connect("MQTT", 5, 2, "03210000000171"), "20..0082.*", True),
-    Case(
-        "M36 5: Maximum Packet Size 0", None, connect("MQTT", 5, 2, "052700000000000171"), "20..0082.*", True
-    ),
+    Case("5: Maximum Packet Size 0", None, connect("MQTT", 5, 2, "052700000000000171"), "20..0082.*", True),
     Case("M37f 5: neither topic nor alias", 5, "3004000000 78", "e0..82.*", True),
-    Case("M49 5: UNSUBSCRIBE of nothing", 5, "A2090002000004 6E6F7065", "b00400020011", False),
-    Case("M49 3.1.1: UNSUBSCRIBE of nothing", 4, "A20800020004 6E6F7065", "b0020002", False),
+    Case("5: UNSUBSCRIBE of nothing", 5, "A2090002000004 6E6F7065", "b00400020011", False),
+    Case("3.1.1: UNSUBSCRIBE of nothing", 4, "A20800020004 6E6F7065", "b0020002", False),
     Case("SUBSCRIBE without a filter", 5, "82030001 00", "e0..82.*", True),
     Case("SUBSCRIBE of a/#/b", 5, "820B00010000 05612F232F6200", "e0..8[12f].*|9004000100[8f].*", True),
     Case("PUBLISH at QoS 3", 5, "360600017000 0100", MALFORMED, True),

@@ -27,7 +27,7 @@ from tests.live.test_properties import PROPERTIES
 
 pytestmark = pytest.mark.live
 
-LASTING = Properties(session_expiry_interval=600)
+PERSISTENT = Properties(session_expiry_interval=600)
 
 
 @pytest.fixture
@@ -130,7 +130,7 @@ async def test_retain_flag_for_existing_and_new_subscriptions(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, is_kept: bool
 ) -> None:
     """Also across a reconnect."""
-    properties = LASTING if is_kept else NO_PROPERTIES
+    properties = PERSISTENT if is_kept else NO_PROPERTIES
     plain, as_published = await connect(gw2, properties=properties), await connect(gw2, properties=properties)
     await plain.subscribe(topic, qos=1)
     await as_published.subscribe(topic, qos=1, retain_as_published=True)
@@ -142,9 +142,9 @@ async def test_retain_flag_for_existing_and_new_subscriptions(
     await publisher.publish(topic, "1", retain=True)
     await publisher.publish(topic, "0")
     if is_kept:
-        plain = await connect(gw1, client_id=plain.client_id, clean_start=False, properties=LASTING)
+        plain = await connect(gw1, client_id=plain.client_id, clean_start=False, properties=PERSISTENT)
         as_published = await connect(
-            gw1, client_id=as_published.client_id, clean_start=False, properties=LASTING
+            gw1, client_id=as_published.client_id, clean_start=False, properties=PERSISTENT
         )
     assert seen(await plain.take(2)) == seen(await old.take(2)) == [("1", False), ("0", False)]
     assert seen(await as_published.take(2)) == [("1", True), ("0", False)]
@@ -158,7 +158,7 @@ async def test_retain_handling(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str
 ) -> None:
     await publisher.publish(topic, "x", retain=True)
-    peer = await connect(gw2, properties=LASTING)
+    peer = await connect(gw2, properties=PERSISTENT)
     for handling, expected in ((0, 2), (1, 1), (2, 0)):
         for _ in range(2):
             await peer.subscribe(topic, qos=1, retain_handling=handling)
@@ -166,7 +166,7 @@ async def test_retain_handling(
         if handling != 2:
             await peer.unsubscribe(topic)
     await peer.client.disconnect()
-    back = await connect(gw1, client_id=peer.client_id, clean_start=False, properties=LASTING)
+    back = await connect(gw1, client_id=peer.client_id, clean_start=False, properties=PERSISTENT)
     await back.subscribe(topic, qos=1, retain_handling=1)
     assert await until(back, publisher, topic) == []
     await back.subscribe(topic, qos=1, retain_handling=0)
@@ -341,12 +341,12 @@ async def test_a_persistent_session_gets_unacknowledged_retained_copies_again(
     """Holds for DEVICE and APPLICATION clients."""
     await publisher.publish(topic, "x", 2, retain=True)
     for client_id in (f"d{publisher.client_id}", f"app{publisher.client_id}"):
-        async with raw_connection(gw2, 5, client_id, properties=LASTING) as raw:
+        async with raw_connection(gw2, 5, client_id, properties=PERSISTENT) as raw:
             identified = Properties(subscription_identifiers=(77,))
             raw.send(Subscribe(1, (Subscription(topic, 1),), identified))
             while (await raw.packet())[0] >> 4 != 9:
                 pass  # a copy may come before its SUBACK
-        back = await connect(gw1, client_id=client_id, clean_start=False, properties=LASTING)
+        back = await connect(gw1, client_id=client_id, clean_start=False, properties=PERSISTENT)
         [message] = await back.take()
         assert (message.payload, message.retain, message.qos) == (b"x", True, 1)
         assert message.properties.subscription_identifiers == (77,)
@@ -379,7 +379,7 @@ async def test_a_slow_client_gets_more_retained_messages_than_its_queue_limit(
             assert {message.qos for message in came} == {qos}
             assert sorted(int(message.payload) for message in came) == list(range(count))
             assert all(message.retain for message in came)
-        kept = await connect(gw1, properties=LASTING)
+        kept = await connect(gw1, properties=PERSISTENT)
         await kept.subscribe(f"{topic}/+", qos=1)
         assert sorted(int(payload) for payload in await kept.payloads(count)) == list(range(count))
     finally:

@@ -27,7 +27,7 @@ from tests.live.test_foreign_clients import PahoClient
 
 pytestmark = pytest.mark.live
 
-LASTING = {"properties": Properties(session_expiry_interval=600), "clean_start": False}
+PERSISTENT = {"properties": Properties(session_expiry_interval=600), "clean_start": False}
 Transport = Literal["tcp", "websockets"]
 
 
@@ -195,8 +195,8 @@ async def test_queued_messages_of_a_revoked_filter_are_not_delivered(
     publisher = await connect(secured.plain[0], V5, user_name="ann", password=PASSWORD.encode())
     names = {V5: unique("n5"), V3_1_1: unique("n4")}
     for version, name in names.items():
-        lasting = LASTING if version is V5 else {"clean_start": False}
-        peer = await connect(secured.plain[0], version, name, **login, **lasting)
+        persistent = PERSISTENT if version is V5 else {"clean_start": False}
+        peer = await connect(secured.plain[0], version, name, **login, **persistent)
         await peer.subscribe("narrowed/kept", "narrowed/gone", qos=1)
         peer.client.drop()
     await publisher.publish("narrowed/gone", "secret")
@@ -204,8 +204,8 @@ async def test_queued_messages_of_a_revoked_filter_are_not_delivered(
     await asyncio.to_thread(secured.sluicemq, "acl", "add", "narrowed", "subscribe", "narrowed/kept")
     await asyncio.to_thread(secured.sluicemq, "acl", "remove", "narrowed", "subscribe", "narrowed/.*")
     for version, name in names.items():
-        lasting = LASTING if version is V5 else {"clean_start": False}
-        peer = await connect(secured.plain[1], version, name, **login, **lasting)
+        persistent = PERSISTENT if version is V5 else {"clean_start": False}
+        peer = await connect(secured.plain[1], version, name, **login, **persistent)
         assert await peer.payloads() == ["public"]
         await publisher.publish("narrowed/gone", "secret, too")
         await publisher.publish("narrowed/kept", "last")

@@ -19,7 +19,7 @@ from tests.live.raw import drain_uplink, raw_connection
 
 pytestmark = pytest.mark.live
 
-LASTING = Properties(session_expiry_interval=3600)
+PERSISTENT = Properties(session_expiry_interval=3600)
 
 
 @pytest.fixture
@@ -84,7 +84,7 @@ async def test_messages_are_queued_while_all_members_are_offline(
         return [str(number) for number in range(begin, end)]
 
     async def member(at: MqttAddress, client_id: str) -> Peer:
-        peer: Peer = await connect(at, client_id=client_id, clean_start=False, properties=LASTING)
+        peer: Peer = await connect(at, client_id=client_id, clean_start=False, properties=PERSISTENT)
         return peer
 
     a, b = await member(gw1, a_id), await member(gw2, b_id)
@@ -160,8 +160,8 @@ async def test_queue_prefix_is_a_share_group(
     connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, unique: Callable[[str], str]
 ) -> None:
     """`$queue/<filter>` is `$share/$queue/<filter>`, also for an offline client."""
-    lasting = {"client_id": unique("q"), "clean_start": False, "properties": LASTING}
-    one, other, publisher = await connect(gw1, V3_1_1), await connect(gw2, **lasting), await connect(gw2)
+    persistent = {"client_id": unique("q"), "clean_start": False, "properties": PERSISTENT}
+    one, other, publisher = await connect(gw1, V3_1_1), await connect(gw2, **persistent), await connect(gw2)
     await one.subscribe(f"$queue/{topic}", qos=1)
     await other.subscribe(f"$share/$queue/{topic}", qos=1)
 
@@ -180,7 +180,7 @@ async def test_queue_prefix_is_a_share_group(
     await other.client.disconnect()
     await drain_uplink(gw2)
     away = await publish(30, 40)
-    other = await connect(gw1, **lasting)
+    other = await connect(gw1, **persistent)
     assert await other.payloads(10) == away
     assert await other.unsubscribe(f"$queue/{topic}") == (0,)
     assert one.inbox == []

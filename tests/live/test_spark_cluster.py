@@ -24,7 +24,7 @@ KILLED = ["spark-worker1", "spark-master", "spark-worker2"]
 """Killed in turn, until none of the original processes remains."""
 FOR_THE_STORE = 20
 PERSISTED_PARTITIONS = 4
-LASTING = {"clean_start": False, "properties": Properties(session_expiry_interval=3600)}
+PERSISTENT = {"clean_start": False, "properties": Properties(session_expiry_interval=3600)}
 
 
 @pytest.fixture(scope="module")
@@ -66,10 +66,10 @@ async def test_delivery_survives_killing_spark_processes(
     """Killing a worker also kills its executor in mid-task."""
     [gateway] = clustered.mqtt
     publisher, live = await connect(gateway), await connect(gateway)
-    lasting = await connect(gateway, client_id=client_id, **LASTING)
+    persistent = await connect(gateway, client_id=client_id, **PERSISTENT)
     await live.subscribe(f"{topic}/+")
-    await lasting.subscribe(f"{topic}/#")
-    count, came = 0, {live: list[str](), lasting: list[str]()}
+    await persistent.subscribe(f"{topic}/#")
+    count, came = 0, {live: list[str](), persistent: list[str]()}
     for part in KILLED:
         restarts, is_back = clustered.kill(part), asyncio.Event()
         flow = asyncio.create_task(publish_until(publisher, f"{topic}/x", count, is_back))
@@ -77,7 +77,7 @@ async def test_delivery_survives_killing_spark_processes(
         is_back.set()
         count = await flow
         # Routing must resume after each kill.
-        for subscriber in (live, lasting):
+        for subscriber in (live, persistent):
             came[subscriber] += await subscriber.payloads(count - len(came[subscriber]), PATIENCE)
     await publisher.publish(f"{topic}/x", "end", 2)
     for subscriber, payloads in came.items():
@@ -98,9 +98,9 @@ async def test_the_sink_runs_on_the_cluster(
     clustered: Stack, connect: Connecting, topic: str, client_id: str
 ) -> None:
     [gateway] = clustered.mqtt
-    publisher, lasting = await connect(gateway), await connect(gateway, client_id=client_id, **LASTING)
-    await lasting.subscribe(topic)
-    lasting.client.drop()
+    publisher, persistent = await connect(gateway), await connect(gateway, client_id=client_id, **PERSISTENT)
+    await persistent.subscribe(topic)
+    persistent.client.drop()
     for number in range(FOR_THE_STORE):
         await publisher.publish(topic, str(number), 2)
     assert clustered.store is not None
@@ -109,5 +109,5 @@ async def test_the_sink_runs_on_the_cluster(
         await eventually(
             lambda: len(store.backlog(partition, client_id).messages) == FOR_THE_STORE, "stored", PATIENCE
         )
-    back = await connect(gateway, client_id=client_id, **LASTING)
+    back = await connect(gateway, client_id=client_id, **PERSISTENT)
     assert await back.payloads(FOR_THE_STORE) == [str(number) for number in range(FOR_THE_STORE)]

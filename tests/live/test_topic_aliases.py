@@ -19,7 +19,7 @@ from tests.live.raw import Raw, raw_connection
 
 pytestmark = pytest.mark.live
 
-LASTING = Properties(topic_alias_maximum=1, session_expiry_interval=600)
+PERSISTENT = Properties(topic_alias_maximum=1, session_expiry_interval=600)
 
 
 async def publish_of(raw: Raw) -> Publish:
@@ -29,7 +29,9 @@ async def publish_of(raw: Raw) -> Publish:
     return packet
 
 
-@pytest.mark.parametrize("properties", [Properties(topic_alias_maximum=1), LASTING], ids=["clean", "lasting"])
+@pytest.mark.parametrize(
+    "properties", [Properties(topic_alias_maximum=1), PERSISTENT], ids=["clean", "persistent"]
+)
 async def test_an_aliased_topic_is_named_once_per_connection(
     connect: Connecting,
     gw1: MqttAddress,
@@ -49,9 +51,9 @@ async def test_an_aliased_topic_is_named_once_per_connection(
         names = [(each.topic, each.properties.topic_alias) for each in came]
         assert names[2] == (f"{topic}/b", None)
         assert sorted(names[:2] + names[3:]) == [("", 1), ("", 1), (f"{topic}/a", 1)]
-    if properties is not LASTING:
+    if properties is not PERSISTENT:
         return
-    async with raw_connection(gw1, 5, client_id, clean_start=False, properties=LASTING) as raw:
+    async with raw_connection(gw1, 5, client_id, clean_start=False, properties=PERSISTENT) as raw:
         again = [await publish_of(raw) for _ in range(3)]
         assert [(each.topic, each.properties.topic_alias, each.dup) for each in again] == [
             (f"{topic}/a", 1, True),

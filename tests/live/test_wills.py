@@ -137,10 +137,10 @@ async def test_a_delayed_will_carries_its_properties(
     watcher, old = await connect(gw2), await connect(gw2, V3_1_1)
     await watcher.subscribe(topic, qos=2)
     await old.subscribe(topic, qos=2)
-    lasting = Properties(session_expiry_interval=60)
+    persistent = Properties(session_expiry_interval=60)
     for name, delay, back in (("waits", 1, False), ("ends", 60, True)):
         will = Will(topic, b"gone", 1, properties=replace(said, will_delay_interval=delay))
-        dying = await connect(gw1, client_id=f"{topic}-{name}", properties=lasting, will=will)
+        dying = await connect(gw1, client_id=f"{topic}-{name}", properties=persistent, will=will)
         dying.client.drop()
         if back:
             await dying.client.ended

@@ -118,7 +118,7 @@ def test_transaction_gaps_do_not_block_routing(spark: SparkSession, broker: Brok
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         taken = broker.records(broker.topics.downlink("n1"), seconds=200)
         last = 21
-        while router.supervisor.chronicle.rollovers < 2:
+        while router.supervisor.stats.rollovers < 2:
             assert not router.errors
             write(last + 1, commit=False)
             write(last + 2, commit=True)

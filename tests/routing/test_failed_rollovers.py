@@ -29,8 +29,8 @@ def supervisor_of(start, path, rollover_seconds):
 @pytest.mark.parametrize("step", ["survey", "start", "query"])
 def test_the_old_generation_outlives_failed_rollovers(cluster, tmp_path, monkeypatch, step):
     first, failed, numbers = running_query(), [], []
-    passage = MagicMock(passed=lambda *_: {0: 500})
-    monkeypatch.setattr("routing.supervision.Passage", lambda *_: passage)
+    barrier = MagicMock(passed=lambda *_: {0: 500})
+    monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: barrier)
 
     def start(plan):
         numbers.append(plan.generation.number)
@@ -38,8 +38,8 @@ def test_the_old_generation_outlives_failed_rollovers(cluster, tmp_path, monkeyp
             cluster.failing_surveys = FAILURES if step == "survey" else 0
             return first
         first.stop.assert_not_called()
-        passage.is_live.return_value = supervisor.chronicle.failed_rollovers == FAILURES
-        if passage.is_live():
+        barrier.is_live.return_value = supervisor.stats.failed_rollovers == FAILURES
+        if barrier.is_live():
             first.stop.side_effect = supervisor.stop
             return running_query()
         if step == "start":
@@ -49,8 +49,8 @@ def test_the_old_generation_outlives_failed_rollovers(cluster, tmp_path, monkeyp
 
     supervisor = supervisor_of(start, tmp_path, 0.001)
     supervisor.run()
-    chronicle = supervisor.chronicle
-    assert (chronicle.restarts, chronicle.postponed_rollovers, chronicle.rollovers) == (0, FAILURES, 1)
+    stats = supervisor.stats
+    assert (stats.restarts, stats.postponed_rollovers, stats.rollovers) == (0, FAILURES, 1)
     assert numbers == sorted(set(numbers))
     assert all(query.stop.called for query in failed)
 
@@ -70,11 +70,11 @@ def test_a_stalled_query_is_restarted(tmp_path):
 
     supervisor = supervisor_of(start, tmp_path, None)
     supervisor.run()
-    assert (len(queries), supervisor.chronicle.last_failure) == (2, "stalled")
+    assert (len(queries), supervisor.stats.last_failure) == (2, "stalled")
 
 
 def test_many_new_subscriptions_bring_the_rollover_forward(cluster, tmp_path, monkeypatch):
-    monkeypatch.setattr("routing.supervision.Passage", lambda *_: MagicMock(passed=lambda *_: {0: 500}))
+    monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: MagicMock(passed=lambda *_: {0: 500}))
     monkeypatch.setattr("routing.supervision.REFRESH_SECONDS", 0)
     started_at = []
 

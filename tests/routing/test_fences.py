@@ -105,4 +105,4 @@ def test_a_real_time_query_stops_at_a_fence_and_its_replacement_passes(spark, br
         values = (record.value for record in records if record.value != b"before")
         assert [next(values), next(values)] == [b"pruned", b"after"]
         assert router.supervisor.cold_starts == 2
-        assert not router.supervisor.chronicle.last_failure
+        assert not router.supervisor.stats.last_failure

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from routing.chronicle import STANDBY, STOPPED, Chronicle
 from routing.metrics import RouterMetrics
+from routing.router_stats import STANDBY, STOPPED, RouterStats
 from routing.survey import Survey
 from tests.docs.metrics_page import page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
@@ -28,8 +28,8 @@ def test_router_events_update_the_metrics() -> None:
 
 
 def test_role_metrics_follow_the_router_state():
-    chronicle = Chronicle()
-    registry = RouterMetrics(chronicle).registry
+    stats = RouterStats()
+    registry = RouterMetrics(stats).registry
 
     def values():
         return [
@@ -38,11 +38,11 @@ def test_role_metrics_follow_the_router_state():
         ]
 
     assert values() == [0, 0, 0]
-    chronicle.activated(took_over=False)
+    stats.activated(took_over=False)
     assert values() == [1, 0, 0]
-    chronicle.enter(STANDBY)
+    stats.enter(STANDBY)
     assert values() == [0, 1, 0]
-    chronicle.activated(took_over=True)
+    stats.activated(took_over=True)
     assert values() == [1, 0, 1]
-    chronicle.enter(STOPPED)
+    stats.enter(STOPPED)
     assert values() == [0, 0, 1]

@@ -122,7 +122,7 @@ def test_a_quarantine_ends_when_the_topic_exists(spark: SparkSession, broker: Br
     with running_router(spark, broker, tmp_path, rollover="seamless") as router:
         assert router.started.wait(120)
         assert router.supervisor.plan.quarantine == missing
-        assert router.supervisor.chronicle.restarts == 0
+        assert router.supervisor.stats.restarts == 0
         broker.create_nodes("ghost")
         broker.create(persisted)
         while router.supervisor.plan.quarantine:

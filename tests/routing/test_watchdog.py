@@ -9,11 +9,11 @@ import pytest
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaError, KafkaException
 from routing.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
-from routing.chronicle import STANDBY
 from routing.generations import Generation
 from routing.planning import QueryPlan
+from routing.router_stats import STANDBY
+from routing.status_reporter import describe
 from routing.supervision import Supervisor
-from routing.telling import describe
 from routing.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
 from telemetry.health import Health
 
@@ -21,8 +21,8 @@ from telemetry.health import Health
 class Router:
     def __init__(self, path, monkeypatch):
         self.now, self.exits = 0.0, []
-        self.passage = MagicMock(**{"output_size.return_value": 7})
-        monkeypatch.setattr("routing.watchdog.Passage", lambda *_: self.passage)
+        self.barrier = MagicMock(**{"output_size.return_value": 7})
+        monkeypatch.setattr("routing.watchdog.DrainBarrier", lambda *_: self.barrier)
         self.supervisor = Supervisor(
             None, None, "unused:9092", KafkaTopics(), path, str(path), query=object()
         )
@@ -30,7 +30,7 @@ class Router:
         self.run(1, answers=True)
 
     def run(self, seconds, answers=False):
-        self.passage.probe.return_value = answers
+        self.barrier.probe.return_value = answers
         self.watchdog.check()
         self.now += seconds
         self.watchdog.check()
@@ -84,9 +84,9 @@ def test_a_restart_that_does_not_help_ends_the_process(router):
 @pytest.mark.parametrize("cause", ["backlog", "kafka", "start"])
 def test_other_delays_fail_readiness_only(router, cause):
     if cause == "backlog":
-        router.passage.output_size.side_effect = itertools.count()
+        router.barrier.output_size.side_effect = itertools.count()
     elif cause == "kafka":
-        router.passage.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        router.barrier.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
     else:
         router.restart_query()
     router.run(3 * STALL_SECONDS)
@@ -95,7 +95,7 @@ def test_other_delays_fail_readiness_only(router, cause):
 
 
 def test_without_a_gateway_a_running_query_is_enough(router):
-    router.passage.has_node.return_value = False
+    router.barrier.has_node.return_value = False
     router.run(START_SECONDS)
     assert router.failing() == ([], [], [])
     router.supervisor.query = None
@@ -105,26 +105,26 @@ def test_without_a_gateway_a_running_query_is_enough(router):
 def test_paused_topics_and_failing_rollovers_are_reported(router):
     router.supervisor.plan = QueryPlan(generation=Generation(2, {0: 5}, paused={"app": {0: 1}}))
     for _ in range(REPORT_ROLLOVERS):
-        router.supervisor.chronicle.rollover_failed("no memory")
+        router.supervisor.stats.rollover_failed("no memory")
     assert router.failing() == ([], [], ["targets", "rollover"])
 
 
 @pytest.mark.parametrize(("cause", "is_stuck"), [("query", True), ("kafka", True), ("backlog", False)])
 def test_a_standby_is_asked_to_take_over_long_before_a_restart(router, cause, is_stuck):
     if cause == "backlog":
-        router.passage.output_size.side_effect = itertools.count()
+        router.barrier.output_size.side_effect = itertools.count()
     elif cause == "kafka":
-        router.passage.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        router.barrier.probe.side_effect = KafkaException(KafkaError(KafkaError._TIMED_OUT))
     router.run(STALL_SECONDS / 4)
     assert (router.supervisor.election.is_stuck, router.supervisor.stall) == (is_stuck, None)
-    router.supervisor.chronicle.enter(STANDBY)
+    router.supervisor.stats.enter(STANDBY)
     router.run(START_SECONDS)
     assert not router.supervisor.election.is_stuck
 
 
 def test_a_standby_is_ready_only_with_heartbeats_and_exits_if_its_jvm_hangs(router):
     supervisor = router.supervisor
-    supervisor.chronicle.enter(STANDBY)
+    supervisor.stats.enter(STANDBY)
     supervisor.query, supervisor.election.ticked_at = None, time.monotonic() + 3_600
     assert router.failing() == ([], [], [])
     supervisor.election.ticked_at -= 7_200

@@ -101,7 +101,7 @@ class Log:
         """Where each partition with records ends."""
         return {partition: offset + 1 for partition, offset, *_ in self.written}
 
-    def owed(self) -> dict[str, tuple[list[int], set[int]]]:
+    def queued(self) -> dict[str, tuple[list[int], set[int]]]:
         """A reference model of each client's pending and received offsets."""
         repeats = {partition: Repeats() for partition in range(self.partitions)}
         clients: dict[str, tuple[int, Backlog[None]]] = {}

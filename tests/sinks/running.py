@@ -91,9 +91,9 @@ def wait_for_end(log: Log, store: Store) -> None:
 
 
 def stored(log: Log, store: Store) -> dict[str, tuple[list[int], set[int]]]:
-    """Each client's stored state, in the format of `Log.owed`."""
+    """Each client's stored state, in the format of `Log.queued`."""
     held = {}
-    for client in log.owed():
+    for client in log.queued():
         backlog = store.backlog(log.partition_of(client), client)
         held[client] = ([message.offset for message in backlog.messages], backlog.received)
     return held

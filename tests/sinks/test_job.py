@@ -46,7 +46,7 @@ def test_a_kill_causes_no_loss_or_duplicates(log: Log, tmp_path: Path) -> None:
     with job(log, settings, tmp_path) as process, closing(settings.open()) as store:
         wait_until_started(process)
         wait_for_end(log, store)
-        assert stored(log, store) == log.owed()
+        assert stored(log, store) == log.queued()
         process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 0
 

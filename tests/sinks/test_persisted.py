@@ -45,8 +45,8 @@ def test_only_unacknowledged_messages_are_stored(
     log.received("halfway", halfway[0], halfway[1])
     log.acked("halfway", halfway[0])
     supervisor = store_all(spark, log, settings)
-    assert stored(log, store) == log.owed()
-    assert log.owed() == {
+    assert stored(log, store) == log.queued()
+    assert log.queued() == {
         "online": ([], set()),
         "offline": (offline, set()),
         "halfway": (halfway[2:], {halfway[1]}),
@@ -60,7 +60,7 @@ def test_only_unacknowledged_messages_are_stored(
     log.acked("offline", offline[0], offline[3])
     log.acked("halfway", halfway[1])
     store_all(spark, log, settings)
-    assert stored(log, store) == log.owed()
+    assert stored(log, store) == log.queued()
 
 
 def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
@@ -91,7 +91,7 @@ def test_router_duplicates_are_stored_once(
     kept += route(4)
     route(2, 3, 4)
     assert store_all(spark, log, settings).progress.total.repeats == 6 + 1 + 6
-    assert stored(log, store) == log.owed() == {"c": (kept, set())}
+    assert stored(log, store) == log.queued() == {"c": (kept, set())}
 
 
 def test_clearing_a_session_deletes_earlier_messages(
@@ -104,7 +104,7 @@ def test_clearing_a_session_deletes_earlier_messages(
     log.cleared("c")
     new = log.messages("c", 2)
     store_all(spark, log, settings)
-    assert stored(log, store) == log.owed() == {"c": (new, set())}
+    assert stored(log, store) == log.queued() == {"c": (new, set())}
 
 
 def test_unreadable_records_are_skipped_and_counted(
@@ -163,7 +163,7 @@ def test_random_traffic_across_sink_restarts(
     writer.join()
     with running_sink(spark, log, settings):
         wait_for_end(log, store)
-    assert stored(log, store) == log.owed()
+    assert stored(log, store) == log.queued()
 
 
 def test_the_sink_waits_for_an_unavailable_store(
@@ -180,7 +180,7 @@ def test_the_sink_waits_for_an_unavailable_store(
         server.start()
         with closing(settings.open()) as store:
             wait_for_end(log, store)
-            assert stored(log, store) == log.owed()
+            assert stored(log, store) == log.queued()
         assert not sink.errors
 
 
@@ -194,12 +194,12 @@ def test_an_emptied_store_is_rebuilt_from_the_log(
         empty(settings)
         with closing(settings.open()) as store:
             wait_for_end(log, store)  # Though nothing is written any more.
-            assert stored(log, store) == log.owed()
+            assert stored(log, store) == log.queued()
             empty(settings)
         log.messages("c", 3)
         with closing(settings.open()) as store:
             wait_for_end(log, store)
-            assert stored(log, store) == log.owed()
+            assert stored(log, store) == log.queued()
         assert sink.supervisor.restarts >= 1
 
 
@@ -218,7 +218,7 @@ def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: St
         assert stored(log, store) == {**copied, "d": ([], set())}
     store_all(spark, log, settings)
     with closing(settings.open()) as store:
-        assert stored(log, store) == log.owed()
+        assert stored(log, store) == log.queued()
 
 
 def test_a_store_of_another_kafka_is_refused(spark: SparkSession, log: Log, settings: StoreSettings) -> None:

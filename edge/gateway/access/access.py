@@ -10,7 +10,7 @@ from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Accept, Authenticator, Entry
 from edge.gateway.access.chains import Chains, described
 from edge.gateway.access.rejected import RejectedClients
-from edge.gateway.access.watching import Sources, Watching
+from edge.gateway.access.watching import IdentityWatcher, Sources
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from identity.blocked import BlockedClients
@@ -57,7 +57,7 @@ class Access:
         self._database = database
         self._admitted = Admitted(drop_denied)
         self._rejected: RejectedClients | None = None
-        self._watching: Watching | None = None
+        self._watching: IdentityWatcher | None = None
         if database is not None:
             self._rejected = RejectedClients(UnauthorizedClients(database).record)
         self._authenticator = Authenticator(
@@ -65,7 +65,7 @@ class Access:
         )
         if database is not None:
             sources = Sources(database, StoredCredentials(database), BlockedClients(database), chains)
-            self._watching = Watching(sources, self._admitted, self._authenticator)
+            self._watching = IdentityWatcher(sources, self._admitted, self._authenticator)
 
     @property
     def in_force(self) -> Authentication:

@@ -82,7 +82,7 @@ class _Found:
     """None if unchanged."""
 
 
-class Watching:
+class IdentityWatcher:
     """Polls in a thread and applies changes in the event loop."""
 
     def __init__(

@@ -29,7 +29,7 @@ class _Sent:
     """The copy sent for a new subscription. Live messages up to here predate that subscription."""
 
 
-class Newest:
+class LastSent:
     """What was sent last, by filter and topic."""
 
     def __init__(self) -> None:

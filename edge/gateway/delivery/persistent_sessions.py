@@ -12,8 +12,8 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
-from edge.gateway.delivery.returning import Returning
-from edge.gateway.subscriptions.subscribing import Subscribing
+from edge.gateway.delivery.returning import ShareReturner
+from edge.gateway.subscriptions.subscribing import SubscriptionManager
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
@@ -26,10 +26,10 @@ class PersistentSessions:
     def __init__(
         self,
         link: Link,
-        subscribing: Subscribing,
+        subscribing: SubscriptionManager,
         devices: Devices | None,
         applications: Applications,
-        returning: Returning,
+        returning: ShareReturner,
         limits: ServerLimits,
     ) -> None:
         """Args: `devices` is None if the cluster has no store."""

@@ -14,12 +14,12 @@ from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.delivery.returning import Returning
+from edge.gateway.delivery.returning import ShareReturner
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.order import LiveOrder
-from edge.gateway.subscriptions.subscribing import Subscribing
+from edge.gateway.subscriptions.subscribing import SubscriptionManager
 from edge.gateway.tracing.tracing import Tracing
 
 
@@ -34,12 +34,12 @@ class DeliveryPipeline:
         tracing: Tracing,
         registry: ConnectionRegistry,
         session_events: SessionEvents,
-        subscribing: Subscribing,
+        subscribing: SubscriptionManager,
         order: LiveOrder[Connection],
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:
         config, link, counters = context.config, context.link, context.counters
-        returning = Returning(link, counters)
+        returning = ShareReturner(link, counters)
         fanout = Fanout(
             local, marks, counters, probe_answered, registry.connected, returning.give_back, order, tracing
         )

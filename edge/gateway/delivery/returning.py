@@ -19,7 +19,7 @@ class SharedRecord:
     headers: RecordHeaders
 
 
-class Returning:
+class ShareReturner:
     """Appends to `tbmq.msg.shared`. Never fenced: no other node has these messages."""
 
     def __init__(self, link: Link, counters: Counters) -> None:

@@ -14,7 +14,7 @@ from contracts.retained_record import is_copy
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.newest import Newest
+from edge.gateway.delivery.newest import LastSent
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.subscriptions.local import FindSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import together
@@ -56,7 +56,7 @@ class Sender:
         self._counters = counters
         self._find = find
         self._resumption = resumption
-        self._newest = Newest()
+        self._newest = LastSent()
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""

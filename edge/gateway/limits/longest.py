@@ -10,7 +10,7 @@ from edge.mqtt.protocol import ProtocolVersion
 
 
 @dataclass(frozen=True)
-class Longest:
+class ExpiryLimits:
     """Maximum session expiries in seconds; `NEVER` for no limit."""
 
     named: int = NEVER

@@ -7,7 +7,7 @@ from pydantic import field_validator
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
 from edge.gateway.limits.connection_rates import ConnectionRates
-from edge.gateway.limits.longest import Longest
+from edge.gateway.limits.longest import ExpiryLimits
 from edge.gateway.limits.rate import Window, parse_windows
 
 
@@ -54,6 +54,6 @@ class LimitSettings(LimitSection):
         return ConnectionRates(all_together, of_address) if all_together or of_address else None
 
     @property
-    def longest_sessions(self) -> Longest:
+    def longest_sessions(self) -> ExpiryLimits:
         """The maximum session expiries."""
-        return Longest(self.max_session_expiry or NEVER, self.session_ttl or NEVER)
+        return ExpiryLimits(self.max_session_expiry or NEVER, self.session_ttl or NEVER)

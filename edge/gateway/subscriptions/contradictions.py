@@ -21,7 +21,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 
 
-class Contradictions:
+class SubscriptionChecker:
     """Listens to the coordinator, and checks all subscriptions with a new one."""
 
     def __init__(

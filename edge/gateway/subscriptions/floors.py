@@ -17,7 +17,7 @@ from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 
 
-class Floors:
+class SubscriptionFloors:
     """One query serves all SUBSCRIBEs of a loop iteration, and queries are pipelined."""
 
     def __init__(self, link: Link, offsets: DeduplicationOffsets) -> None:

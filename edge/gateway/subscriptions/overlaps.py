@@ -18,7 +18,7 @@ _SERVED = ()
 _MERGED = [[Subscription(qos, retain_as_published=flag) for flag in (False, True)] for qos in range(3)]
 
 
-class Together(NamedTuple):
+class MergedSubscription(NamedTuple):
     """Several subscriptions of one client, as if they were one."""
 
     subscription: Subscription
@@ -29,7 +29,7 @@ class Together(NamedTuple):
 
 def together(
     matching: Iterable[Subscription], partition: int, offset: int, *, is_own: bool
-) -> Together | None:
+) -> MergedSubscription | None:
     """Merge a client's subscriptions that match a message.
 
     Args:
@@ -51,7 +51,7 @@ def together(
             identifiers.append(one.subscription_id)
     if qos < 0:
         return None
-    return Together(_MERGED[qos][as_published], tuple(identifiers))
+    return MergedSubscription(_MERGED[qos][as_published], tuple(identifiers))
 
 
 class Overlaps(Generic[Subscriber]):

@@ -20,10 +20,10 @@ from contracts.topics import is_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
-from edge.gateway.subscriptions.floors import Floors
+from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry, is_application_share
-from edge.gateway.subscriptions.retained.reading import Wish
-from edge.gateway.subscriptions.retained.service import Turn
+from edge.gateway.subscriptions.retained.reading import FilterLookup
+from edge.gateway.subscriptions.retained.service import PendingPacket
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
@@ -78,7 +78,7 @@ class PacketHandler:
         writer: SubscriptionWriter,
         exclusive: Exclusive,
         denied: DeniedFilters,
-        floors: Floors,
+        floors: SubscriptionFloors,
     ) -> None:
         self._queues = queues
         self._registry = registry
@@ -156,13 +156,13 @@ class PacketHandler:
                 for part in parts:
                     part.fail()
 
-        turns, writes = self._begin(connection, parts, done)
+        begun, writes = self._begin(connection, parts, done)
         floors = self._registry.offsets.floors()
         added = []
-        for part, turn in turns:
+        for part, pending in begun:
             for position, _ in part.accepted():
-                added.append(self._add(turn, part.request, position, floors, writes))
-            self._retained.asked(turn)
+                added.append(self._add(pending, part.request, position, floors, writes))
+            self._retained.asked(pending)
         self._writer.report_added(connection, added, partial(writes.expect, reported))
         writes.done()
 
@@ -178,9 +178,14 @@ class PacketHandler:
         )
 
     def _add(
-        self, turn: Turn, request: _Request, position: int, floors: tuple[int, ...], writes: PendingWrites
+        self,
+        pending: PendingPacket,
+        request: _Request,
+        position: int,
+        floors: tuple[int, ...],
+        writes: PendingWrites,
     ) -> session_event.Subscription:
-        connection, wanted = turn.connection, unwrapped(request.subscriptions[position])
+        connection, wanted = pending.connection, unwrapped(request.subscriptions[position])
         held = self._registry.get(connection, wanted.filter)
         subscription = session_event.Subscription(
             wanted.filter,
@@ -192,18 +197,18 @@ class PacketHandler:
             floors if held is None else held.floors,  # [MQTT-3.8.4-3]: a replaced subscription misses nothing
             request.by_administrator,
         )
-        wish = None
+        lookup = None
         if connection.core.state is not State.CLOSED:
-            wish = self._retained.wish(turn, position, wanted, is_new=held is None)
+            lookup = self._retained.add_filter(pending, position, wanted, is_new=held is None)
         self._registry.add(connection, subscription)
-        durable = writes.expect(partial(self._written, request, position, wish))
+        durable = writes.expect(partial(self._written, request, position, lookup))
         self._writer.put(connection, subscription, durable)
         return subscription
 
     def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
-        turns, writes = self._begin(connection, parts, done)
+        begun, writes = self._begin(connection, parts, done)
         removed = []
-        for part, turn in turns:
+        for part, pending in begun:
             for position, filter in part.accepted():
                 ended = self._remove(connection, filter)
                 if not ended:
@@ -212,7 +217,7 @@ class PacketHandler:
                     durable = writes.expect(partial(self._written, part.request, position, None))
                     self._writer.delete(connection, one, durable)
                 removed += ended
-            self._retained.asked(turn)
+            self._retained.asked(pending)
         self._writer.report_removed(connection, removed, writes.expect)
         writes.done()
 
@@ -226,12 +231,12 @@ class PacketHandler:
 
     def _begin(
         self, connection: Connection, parts: list[_Part], done: Done
-    ) -> tuple[list[tuple[_Part, Turn]], PendingWrites]:
+    ) -> tuple[list[tuple[_Part, PendingPacket]], PendingWrites]:
         """Reserve each part's place in the order of acknowledgements, which `RetainedDelivery` keeps."""
         if connection.is_given_up:  # the session may already belong to another gateway (I7)
             for part in parts:
                 part.fail()
-        turns = [(part, self._retained.begin(connection)) for part in parts]
+        begun = [(part, self._retained.begin(connection)) for part in parts]
 
         def acknowledge(part: _Part) -> None:
             if part.span.stop == len(part.request.filters):
@@ -240,16 +245,16 @@ class PacketHandler:
                 done()
 
         def written() -> None:
-            for part, turn in turns:
-                self._retained.durable(turn, part.request.reasons, partial(acknowledge, part))
+            for part, pending in begun:
+                self._retained.durable(pending, part.request.reasons, partial(acknowledge, part))
 
-        return turns, PendingWrites(written)
+        return begun, PendingWrites(written)
 
-    def _written(self, request: _Request, position: int, wish: Wish | None, result: Result) -> None:
+    def _written(self, request: _Request, position: int, lookup: FilterLookup | None, result: Result) -> None:
         if result.error is not None:
             request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
-        elif wish is not None:
-            self._retained.placed(wish, result)
+        elif lookup is not None:
+            self._retained.placed(lookup, result)
 
 
 def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:

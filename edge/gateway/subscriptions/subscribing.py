@@ -18,10 +18,10 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.link.replies import ask
 from edge.gateway.settings.denied_filters import DeniedFilters
-from edge.gateway.subscriptions.contradictions import Contradictions
+from edge.gateway.subscriptions.contradictions import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
-from edge.gateway.subscriptions.floors import Floors
+from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
 from edge.gateway.subscriptions.registry import Registry, is_application_share
@@ -37,7 +37,7 @@ _Apply = Callable[[Iterable[str], PendingWrites], None]
 """Handles one batch of a connection's filters."""
 
 
-class Subscribing:
+class SubscriptionManager:
     """Keeps the local subscriptions and their records in Kafka consistent. Calls take effect in order."""
 
     def __init__(
@@ -59,9 +59,9 @@ class Subscribing:
             link, registry, writer, self._revoke, is_enabled=config.exclusive_subscriptions
         )
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
-        self._floors = Floors(link, offsets)
+        self._floors = SubscriptionFloors(link, offsets)
         self._packets = PacketHandler(self._queues, registry, writer, self._exclusive, denied, self._floors)
-        self._contradictions = Contradictions(link, connections, local, self._renew)
+        self._contradictions = SubscriptionChecker(link, connections, local, self._renew)
 
     async def remove_leftovers(self) -> None:
         """Discard the messages and clean-session subscriptions of earlier incarnations. Await it before listening."""

@@ -31,7 +31,7 @@ def test_report_of_a_successful_run() -> None:
 
 
 def test_a_note_follows_the_filter() -> None:
-    assert "a/+ (traveller)" in rendered(replace(GOOD, note="(traveller)"))
+    assert "a/+ (roamer)" in rendered(replace(GOOD, note="(roamer)"))
 
 
 def test_report_of_a_failed_run() -> None:

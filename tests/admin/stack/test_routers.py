@@ -7,8 +7,8 @@ import pytest
 from admin.errors import PartError
 from admin.stack.embedded import Stack
 from admin.stack.ports import LOOPBACK, free_ports
-from routing.chronicle import STANDBY, Chronicle
 from routing.metrics import RouterMetrics
+from routing.router_stats import STANDBY, RouterStats
 from telemetry.server import serving
 
 
@@ -16,12 +16,12 @@ def test_the_active_router_is_found_and_stopped_last(tmp_path):
     ports = dict(zip(("router", "router2"), free_ports(2), strict=True))
     urls = {name: f"http://{LOOPBACK}:{port}/metrics" for name, port in ports.items()}
     stack = Stack([], "", tmp_path, Mock(names=["kafka", *ports]), metrics=urls)
-    chronicle = Chronicle(STANDBY)
-    with serving(RouterMetrics(chronicle).registry, (LOOPBACK, ports["router2"]), {}):
+    stats = RouterStats(STANDBY)
+    with serving(RouterMetrics(stats).registry, (LOOPBACK, ports["router2"]), {}):
         assert stack.routers_in_role("standby") == ["router2"]
         with pytest.raises(PartError, match="0 routers are active"):
             stack.active_router(0)
-        chronicle.activated(took_over=True)
+        stats.activated(took_over=True)
         assert stack.active_router() == "router2"
         stack.stop_standbys()
     stack.supervisor.stop_part.assert_called_once_with("router")

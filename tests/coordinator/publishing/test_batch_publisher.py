@@ -18,7 +18,7 @@ from contracts.retained_record import subscriptions_header
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from coordinator.publishing.batch_publisher import BatchPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import Delaying, SpooledMessage
+from coordinator.publishing.delaying import DelayedPublisher, SpooledMessage
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from kafkaio.clients import new_transactional_producer
@@ -47,7 +47,7 @@ def batch_publisher(cluster, delayed_max=0):
         close=lambda: None,
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
-    return BatchPublisher(context, routes, Delaying(PARTITIONER, DelayedQuota(delayed_max)))
+    return BatchPublisher(context, routes, DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)))
 
 
 def publish(cluster, producer, messages):

@@ -11,7 +11,7 @@ from admin.stack.gateway import MqttAddress
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
 from coordinator.publishing.lost_offsets import check_offsets
-from coordinator.publishing.probing import Probing
+from coordinator.publishing.probing import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.settings.config import GatewayConfig
@@ -83,7 +83,7 @@ def test_skipping_moves_the_end_past_every_used_offset(brokers, monkeypatch):
 async def test_a_running_gateway_notices_a_reused_offset():
     reports = []
     appender = SimpleNamespace(append=lambda *record: reports.append(record[4]), pending=0)
-    probing = Probing("all", 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None)
+    probing = Prober("all", 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None)
 
     def probe(offset):
         probing.start()
@@ -101,7 +101,7 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
     fatal = asyncio.get_running_loop().create_future()
     appender = Appender(brokers.bootstrap, fatal.set_result)
     brokers.fail_next_produce(KafkaError.INVALID_TIMESTAMP)
-    Probing(TOPICS.publishes, 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None).start()
+    Prober(TOPICS.publishes, 1, "gw1", appender, PendingRoutes(), RouterView(1, 1), 60, lambda: None).start()
     assert "NTP" in str(await asyncio.wait_for(fatal, 20))
 
 

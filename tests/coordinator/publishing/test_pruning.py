@@ -9,7 +9,7 @@ import pytest
 
 from contracts.persisted_log import Repeats
 from contracts.probe_record import ProbeAnswer
-from coordinator.publishing.probing import Probing
+from coordinator.publishing.probing import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -31,13 +31,13 @@ class Task:
 
 
 class Coordinator:
-    """Also the producer and the clock of its `Probing`."""
+    """Also the producer and the clock of its `Prober`."""
 
     pending = 0
 
     def __init__(self, cluster):
         self.cluster, self.routes, self.unsent = cluster, PendingRoutes(), [deque() for _ in PARTITIONS]
-        self.probing = Probing("all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None)
+        self.probing = Prober("all", 2, "gw", self, self.routes, RouterView(2, 2), 1, lambda: None)
         self.probing._loop = SimpleNamespace(time=lambda: cluster.now, call_later=lambda *_: None)
 
     def append(self, _topic, _value, _key, headers, durable, partition):

@@ -143,7 +143,7 @@ async def test_a_gateway_that_starts_repairs_what_it_finds(cluster: Cluster, sta
     assert in_log(cluster, "u") == [(1, False)]
 
 
-async def test_an_expired_message_gets_a_tombstone(cluster: Cluster, start: Starting) -> None:  # M20
+async def test_an_expired_message_gets_a_tombstone(cluster: Cluster, start: Starting) -> None:
     writing = await start("gw1")
     await writing.append(
         retained("mine", 1, expired_s=-0.2),

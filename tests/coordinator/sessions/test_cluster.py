@@ -68,7 +68,7 @@ def present(client: Client) -> bool:
 async def test_a_session_survives_alternating_takeovers(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
-    """M29: each new connection resumes the session and disconnects the previous one."""
+    """Each new connection resumes the session and disconnects the previous one."""
     name = unique("tk")
     client = await join(two[0], name, 300)
     assert not present(client)
@@ -113,7 +113,7 @@ async def test_a_takeover_does_not_resume_a_non_persistent_session(
     version: ProtocolVersion,
     expiry: int | None,
 ) -> None:
-    """M27: a hundred rounds, on one gateway and over two, to hit the race."""
+    """A hundred rounds, on one gateway and over two, to hit the race."""
     for number in range(34):
         name = unique("tk0")
         first = await join(two[0], name, expiry, version, clean_start=True)
@@ -127,7 +127,6 @@ async def test_a_takeover_does_not_resume_a_non_persistent_session(
 async def test_a_session_ends_with_a_clean_start(
     two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
 ) -> None:
-    """M28, without what is published."""
     name = unique("cs")
     found = []
     for address, clean in ((two[0], False), (two[1], True), (two[0], False), (two[1], False)):
@@ -139,7 +138,7 @@ async def test_a_session_ends_with_a_clean_start(
 
 @pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
 async def test_a_session_expires(two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]) -> None:
-    """M26: by the interval from the CONNECT or the DISCONNECT."""
+    """By the interval from the CONNECT or the DISCONNECT."""
     name, other = unique("e"), unique("e")
     for client_id in (name, other):
         client = await join(two[0], client_id, 2)
@@ -203,7 +202,7 @@ async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
 async def test_a_takeover_publishes_the_will_before_the_successors_messages(
     two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
-    """M22, without retain: off, on, off, on … as Kafka has it, whichever gateway."""
+    """Kafka has the wills and the announcements in turn, whichever gateway the client uses."""
     name, topic = unique("tv"), unique("st")
     watch = Watch(cluster)
     client = None
@@ -224,7 +223,7 @@ def delayed(topic: str, delay: int) -> Will:
 @pytest.mark.parametrize(
     ("expiry", "delay", "back_at", "clean", "gone_after"),
     [
-        (600, 5, 0.2, False, None),  # M23 (a): never
+        (600, 5, 0.2, False, None),  # never
         (600, 2, None, False, 2.0),  # (b) at the delay
         (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
         (0, 600, None, False, 0.0),  # (d) it ends at once
@@ -265,7 +264,7 @@ async def test_will_delay(
 async def test_a_delayed_will_on_takeover(
     two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
 ) -> None:
-    """M23 (f); the will is never sent if the session is resumed [MQTT-3.1.3-9]."""
+    """The will is never sent if the session is resumed [MQTT-3.1.3-9]."""
     watch = Watch(cluster)
     for expiry, expected in ((0, [b"gone"]), (60, [])):
         for address in two:
@@ -337,7 +336,7 @@ async def test_a_lost_gateways_wills_are_published_once(
     [plain] = watch.messages(f"{topic}/plain")
     headers = record_headers(plain)
     assert headers[:4] == [("client-id", b"id"), ("qos", b"1"), ("retain", b"1"), ("will", b"a")]
-    # M20: the expiry runs from the publication on.
+    # the expiry runs from the publication on.
     [waited] = watch.messages(f"{topic}/waits")
     found_at = int(dict(record_headers(waited))["published-at"] or b"")
     assert found_at >= began_at_ms + 2_000

@@ -57,7 +57,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
         [connect("a", expiry=60), subscribed("a", "f"), CLEARING, ended("a", expiry=60)],
         ["unsubscribe f", "clear"],
     ),
-    "who waits for it begins anew": (
+    "who waits for it starts a new session": (
         [connect("a", expiry=60), CLEARING, connect("b", "gw2", expiry=60), ended("a")],
         ["clear", "grant b@gw2"],
     ),

@@ -9,7 +9,7 @@ import pytest
 from contracts.consumer_groups import sessions_group
 from coordinator.errors import DuplicateNodeError
 from coordinator.sessions import node_id
-from coordinator.sessions.membership import RECOVERY, Absences
+from coordinator.sessions.membership import RECOVERY, AbsenceTracker
 from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupMembers
 
@@ -22,7 +22,7 @@ def group(*members, coordinator=1, is_stable=True):
 
 @pytest.fixture
 def absences():
-    joined = Absences(ME, grace=1.0)
+    joined = AbsenceTracker(ME, grace=1.0)
     assert joined.judge(group(OTHER), {OTHER}, 0.0) == set()
     assert joined.judge(group(ME, OTHER), {OTHER}, 1.0) == set()
     return joined

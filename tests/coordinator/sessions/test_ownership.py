@@ -149,7 +149,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
         [connect("a", expiry=60), connect("b", "gw2"), ended("a")],
         ["grant b@gw2 present"],
     ),
-    "M27: a session that dies with its connection is not handed over": (
+    "a session that dies with its connection is not handed over": (
         [connect("a"), connect("b", "gw2", expiry=60), ended("a", expiry=0)],
         ["grant b@gw2"],
     ),
@@ -157,7 +157,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
         [connect("a"), connect("b", "gw2"), connect("c", "gw3")],
         ["disconnect a@gw1", "refuse b@gw2"],
     ),
-    "the third one is let in": (
+    "the third one is accepted": (
         [connect("a"), connect("b", "gw2"), connect("c", "gw3"), ended("a")],
         ["grant c@gw3"],
     ),
@@ -183,7 +183,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     ),
     "a will, published by its node": ([willing("a"), ended("a")], []),
     "a will, left by its node": ([willing("a"), left("a")], ["will of a"]),
-    "a will is left before who waits is let in": (
+    "a will is left before who waits is accepted": (
         [willing("a"), connect("b", "gw2"), left("a")],
         ["will of a", "grant b@gw2"],
     ),
@@ -200,7 +200,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
         [willing("a", expiry=60, delay=5), connect("b", "gw2"), ended("b", "gw2"), left("a")],
         [],
     ),
-    "the third one begins anew, though the second would not have": (
+    "the third one starts a new session, though the second would not have": (
         [willing("a", expiry=9, delay=5), connect("b", "gw2"), connect("c", "gw3", clean=True), left("a")],
         ["will of a", "clear", "grant c@gw3"],
     ),
@@ -547,7 +547,7 @@ def test_a_lost_gateways_will_precedes_the_waiting_connect() -> None:
 def test_a_lost_gateways_will_waits_for_its_delay_or_the_sessions_end(
     expiry: int, delay: int, back_at_ms: int | None, clean: bool, expected: dict[int, list[str]]
 ) -> None:
-    """M23, when the gateway is lost at 5 s."""
+    """The gateway is lost at 5 s."""
     ownership, _ = run(willing("a", expiry=expiry, delay=delay))
     happened = {5_000: said(ownership.lose(GW1, 5_000))}
     for now_ms in range(6_000, 90_000, 500):

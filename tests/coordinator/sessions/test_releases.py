@@ -12,7 +12,7 @@ from coordinator.sessions.releases import returned_of
 GROUP = "$share/g/t"
 
 
-def owed(offset: int, qos: int, filter: str = GROUP) -> Message:
+def queued(offset: int, qos: int, filter: str = GROUP) -> Message:
     return Message(offset, "c", 1_000_000, offset, "t", filter, b"", [("qos", b"%d" % qos)])
 
 
@@ -35,10 +35,10 @@ def test_only_redeliverable_messages_are_released(
 ) -> None:
     """A QoS 2 message that may have been sent goes to no other member [MQTT-4.8.2-5]."""
     release = Release("c", (Subscription(GROUP, granted),), sent)
-    assert bool(list(returned_of(release, [owed(5, published)]))) is is_returned
+    assert bool(list(returned_of(release, [queued(5, published)]))) is is_returned
 
 
 def test_only_messages_of_the_members_groups_are_released() -> None:
     release = Release("c", (Subscription(GROUP, 1),), ())
-    messages = [owed(1, 1, "t"), owed(2, 1), owed(3, 1, "$share/other/t")]
+    messages = [queued(1, 1, "t"), queued(2, 1), queued(3, 1, "$share/other/t")]
     assert [message.offset for message in returned_of(release, messages)] == [2]

@@ -36,8 +36,10 @@ def message(qos: int = 1, source: str = "0:0", group: str = G, sent_by: str = "p
     ]  # fmt: skip
 
 
-def member(name: str, qos: int = 2, *, lasting: bool = True, online: bool = True, node: str = "n") -> Member:
-    return Member(name, node, qos, lasting, online)
+def member(
+    name: str, qos: int = 2, *, persistent: bool = True, online: bool = True, node: str = "n"
+) -> Member:
+    return Member(name, node, qos, persistent, online)
 
 
 def planned(dispatch: Dispatch, *members: Member, nodes: Sequence[str] | None = None) -> list[Write]:
@@ -59,7 +61,7 @@ def chosen(writes: Sequence[Write]) -> list[str]:
 
 
 def test_members_online_take_turns() -> None:
-    a, b, away = member("a"), member("b", lasting=False), member("away", online=False)
+    a, b, away = member("a"), member("b", persistent=False), member("away", online=False)
     writes = planned(taken(5), a, away, b)
     assert chosen(writes) in (["a", "b"] * 2 + ["a"], ["b", "a"] * 2 + ["b"])
     assert [write.sequence for write in writes if isinstance(write, Deliver)] == list(range(5))
@@ -111,10 +113,10 @@ def test_sticky_moves_when_its_member_goes() -> None:
 
 
 def test_only_persistent_members_at_qos_above_0_get_session_deliveries() -> None:
-    for qos, granted, lasting, into_session in (
+    for qos, granted, persistent, into_session in (
         (1, 1, True, True), (2, 1, True, True), (0, 2, True, False), (2, 0, True, False), (2, 2, False, False)
     ):  # fmt: skip
-        [write] = planned(taken(1, qos), member("a", granted, lasting=lasting))
+        [write] = planned(taken(1, qos), member("a", granted, persistent=persistent))
         assert isinstance(write, Deliver)
         assert write.is_into_session is into_session
 
@@ -138,7 +140,7 @@ def test_messages_are_parked_while_no_member_is_online() -> None:
 
 
 def test_members_on_missing_gateways_are_the_last_resort() -> None:
-    gone, here = member("gone", node="x", lasting=False), member("here")
+    gone, here = member("gone", node="x", persistent=False), member("here")
     assert chosen(planned(taken(4), gone, here, nodes=["n"])) == ["here"] * 4
     # A persistent session queues it until its client reconnects.
     assert chosen(planned(taken(1), gone, member("a", node="x"), nodes=["n"])) == ["a"]
@@ -187,11 +189,11 @@ def test_parked_messages_are_delivered() -> None:
 
 
 def test_parked_messages_prefer_persistent_members() -> None:
-    lasting, away, clean = member("a"), member("b", online=False), member("c", lasting=False)
-    assert receiver([clean, away, lasting]) == lasting
+    persistent, away, clean = member("a"), member("b", online=False), member("c", persistent=False)
+    assert receiver([clean, away, persistent]) == persistent
     assert receiver([clean, away]) is None  # It is reserved for the persistent members,
     assert receiver([clean, member("d", qos=0)]) == clean  # unless none of them is left.
-    assert receiver([member("x", node="x"), lasting], ["n"]) == lasting
+    assert receiver([member("x", node="x"), persistent], ["n"]) == persistent
     assert receiver([]) is None
     assert is_abandoned([])
     assert is_abandoned([member("d", qos=0, online=False)])

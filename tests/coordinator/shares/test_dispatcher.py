@@ -100,8 +100,8 @@ class Members:
         self.came: asyncio.Queue[str] = asyncio.Queue()
 
     @asynccontextmanager
-    async def member(self, at: MqttAddress, client_id: str, lasting: bool = True) -> AsyncIterator[Member]:
-        asked = Properties(session_expiry_interval=3600 if lasting else 0)
+    async def member(self, at: MqttAddress, client_id: str, persistent: bool = True) -> AsyncIterator[Member]:
+        asked = Properties(session_expiry_interval=3600 if persistent else 0)
         version = ProtocolVersion.V5
         async with raw_connection(at, version, client_id, clean_start=False, properties=asked) as raw:
             member = Member(raw, self.came)
@@ -131,19 +131,19 @@ async def two(start: Starting) -> tuple[MqttAddress, MqttAddress]:
 
 
 @pytest.mark.parametrize("qos", range(3))
-@pytest.mark.parametrize("lasting", [True, False])
+@pytest.mark.parametrize("persistent", [True, False])
 async def test_each_message_goes_to_one_member(
     two: tuple[MqttAddress, MqttAddress],
     router: Router,
     unique: Callable[[str], str],
-    lasting: bool,
+    persistent: bool,
     qos: int,
 ) -> None:
     members = Members()
     async with (
-        members.member(two[0], unique("a"), lasting) as a,
-        members.member(two[1], unique("b"), lasting) as b,
-        members.member(two[1], unique("c"), lasting) as c,
+        members.member(two[0], unique("a"), persistent) as a,
+        members.member(two[1], unique("b"), persistent) as b,
+        members.member(two[1], unique("c"), persistent) as c,
     ):
         sent = router.write(100, qos)
         router.repeat(range(50), qos)
@@ -178,12 +178,12 @@ async def test_messages_wait_for_offline_members(
         assert await members.take(5) == live
 
 
-@pytest.mark.parametrize("lasting", [True, False])
+@pytest.mark.parametrize("persistent", [True, False])
 async def test_unacknowledged_messages_go_to_another_member(
-    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], lasting: bool
+    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], persistent: bool
 ) -> None:
     members, a = Members(), unique("a")
-    async with members.member(two[0], a, lasting) as one:
+    async with members.member(two[0], a, persistent) as one:
         one.is_acknowledging = False
         sent = router.write(20)
         assert await members.take(20) == sent
@@ -194,13 +194,13 @@ async def test_unacknowledged_messages_go_to_another_member(
 
 
 @pytest.mark.mqtt(v5="4.8.2-5")
-@pytest.mark.parametrize("lasting", [True, False])
+@pytest.mark.parametrize("persistent", [True, False])
 async def test_qos_2_that_was_sent_goes_to_nobody_else(
-    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], lasting: bool
+    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], persistent: bool
 ) -> None:
     """Whether its PUBREC came or not [MQTT-4.8.2-5]."""
     members, a = Members(), unique("a")
-    async with members.member(two[0], a, lasting) as one:
+    async with members.member(two[0], a, persistent) as one:
         one.is_acknowledging = False
         sent = router.write(5, 2)
         assert await members.take(5) == sent
@@ -215,7 +215,7 @@ async def test_another_dispatcher_takes_over(
 ) -> None:
     members = Members()
     gateways: tuple[tuple[Gateway, MqttAddress], ...] = await asyncio.gather(start("gw1"), start("gw2"))
-    async with members.member(gateways[1][1], unique("a"), lasting=False):
+    async with members.member(gateways[1][1], unique("a"), persistent=False):
         first = router.write(100, 2)
         assert await members.take(100) == first
         await asyncio.to_thread(gateways[0][0].coordinator.sessions.dispatcher.stop)

@@ -66,9 +66,9 @@ class World:
         if self.random.random() < 0.3:
             self.members[group].pop(name, None)
             return
-        lasting = name != "c"
-        online = not lasting or self.random.random() < 0.6
-        self.members[group][name] = Member(name, self.random.choice("nm"), 2, lasting, online)
+        persistent = name != "c"
+        online = not persistent or self.random.random() < 0.6
+        self.members[group][name] = Member(name, self.random.choice("nm"), 2, persistent, online)
 
     def members_of(self, group: str) -> list[Member]:
         return list(self.members[group].values())

@@ -190,13 +190,13 @@ CONNECT_CASES = (
     ),
     _case("connect 5, least", (V5,), f"10 0D {_MQTT5} 00 003C 00 0000", Connect("", V5, False)),
     _case(
-        "connect 5, no problem information (M40)",
+        "connect 5, no problem information",
         (V5,),
         f"10 11 {_MQTT5} 02 003C 02 1700 00027069",
         Connect("pi", V5, properties=Properties(request_problem_information=0)),
     ),
     _case(
-        "connect 5, password alone (M04)",
+        "connect 5, password alone",
         (V5,),
         f"10 13 {_MQTT5} 42 003C 00 000170 0003707764",
         Connect("p", V5, password=b"pwd"),
@@ -358,12 +358,12 @@ OTHER_CASES = (
         Unsubscribe(2, ("a",), Properties(user_properties=(("k", "v"),))),
     ),
     _case("unsuback 3.x", V3, "B0 02 0002", UnsubAck(2)),
-    _case("unsuback 5 (M49)", (V5,), "B0 05 0002 00 00 11", UnsubAck(2, (0, 0x11))),
+    _case("unsuback 5", (V5,), "B0 05 0002 00 00 11", UnsubAck(2, (0, 0x11))),
     _case("pingreq", OLD_AND_NEW, "C0 00", PingReq()),
     _case("pingresp", OLD_AND_NEW, "D0 00", PingResp()),
     _case("disconnect", OLD_AND_NEW, "E0 00", Disconnect()),
     _case("disconnect 5, success spelt out", (V5,), "E0 01 00", Disconnect(), False),
-    _case("disconnect 5, with will (M24)", (V5,), "E0 02 04 00", Disconnect(4), False),
+    _case("disconnect 5, with will", (V5,), "E0 02 04 00", Disconnect(4), False),
     _case("disconnect 5, taken over", (V5,), "E0 01 8E", Disconnect(R.SESSION_TAKEN_OVER)),
     _case(
         "disconnect 5, all properties",
@@ -436,19 +436,17 @@ _NOT_UTF_8 = (
 
 MALFORMED_CONNECTS = (
     _bad(
-        "password without user name (M04 a)",
+        "password without user name",
         (V311,),
         f"10 12 {_MQTT4} 42 003C 000170 0003707764",
         M,
         v3="3.1.2-22",
     ),
-    _bad(
-        "will QoS without will (M04 b)", (V311,), f"10 0D {_MQTT4} 0A 003C 000171", M, v3="3.1.2-11 3.1.2-13"
-    ),
+    _bad("will QoS without will", (V311,), f"10 0D {_MQTT4} 0A 003C 000171", M, v3="3.1.2-11 3.1.2-13"),
     _bad("will retain without will", (V311,), f"10 0D {_MQTT4} 22 003C 000171", M, v3="3.1.2-11 3.1.2-15"),
     _bad("will QoS without will, 5", (V5,), f"10 0E {_MQTT5} 0A 003C 00 000171", M, v5="3.1.2-11"),
-    _bad("reserved flag (M04 c)", (V311,), f"10 0D {_MQTT4} 03 003C 000172", M, v3="3.1.2-3"),
-    _bad("will QoS 3 (M04 d)", (V311,), f"10 15 {_MQTT4} 1E 003C 000177 0003772F74 000178", M, v3="3.1.2-14"),
+    _bad("reserved flag", (V311,), f"10 0D {_MQTT4} 03 003C 000172", M, v3="3.1.2-3"),
+    _bad("will QoS 3", (V311,), f"10 15 {_MQTT4} 1E 003C 000177 0003772F74 000178", M, v3="3.1.2-14"),
     _bad("will QoS 3, 5", (V5,), f"10 17 {_MQTT5} 1E 003C 00 000177 00 0003772F74 000178", M, v5="3.1.2-12"),
     _bad(
         "will topic with a wildcard",
@@ -457,35 +455,33 @@ MALFORMED_CONNECTS = (
         R.TOPIC_NAME_INVALID,
     ),
     _bad(
-        "MQTT 3 (M05 c)",
+        "MQTT 3",
         (V311,),
         "10 0C 0004 4D515454 03 02 003C 0000",
         R.UNSUPPORTED_PROTOCOL_VERSION,
         v3="3.1.2-2",
     ),
     _bad(
-        "MQTT 6 (M05 c)",
+        "MQTT 6",
         (V5,),
         "10 0D 0004 4D515454 06 02 003C 00 0000",
         R.UNSUPPORTED_PROTOCOL_VERSION,
         v5="3.1.2-2",
     ),
     _bad(
-        "MQTT 255 (M05 c)",
+        "MQTT 255",
         (V5,),
         "10 0D 0004 4D515454 FF 02 003C 00 0000",
         R.UNSUPPORTED_PROTOCOL_VERSION,
         v5="3.1.2-2",
     ),
-    _bad(
-        "MQIsdp 4 (M05 c)", (V311,), "10 0E 0006 4D5149736470 04 02 003C 0000", R.UNSUPPORTED_PROTOCOL_VERSION
-    ),
+    _bad("MQIsdp 4", (V311,), "10 0E 0006 4D5149736470 04 02 003C 0000", R.UNSUPPORTED_PROTOCOL_VERSION),
     _bad("bytes left over", (V311,), f"10 10 {_MQTT4} 02 003C 0003636964 00", M),
     _bad("password missing", (V311,), f"10 10 {_MQTT4} C2 003C 000163 000175", M),
     _bad("3.1, password without user name", (V31,), f"10 13 {_MQISDP} 42 003C 000163 0002 7077", M),
     _bad("id with U+0000", (V311,), f"10 0D {_MQTT4} 02 003C 000100", M, v3="1.5.3-2"),
     _bad("id with a surrogate", (V311,), f"10 0F {_MQTT4} 02 003C 0003EDA080", M, v3="1.5.3-1 3.1.3-4"),
-    _bad("receive maximum 0 (M35 c)", (V5,), f"10 10 {_MQTT5} 02 003C 03 210000 0000", P),
+    _bad("receive maximum 0", (V5,), f"10 10 {_MQTT5} 02 003C 03 210000 0000", P),
     _bad("maximum packet size 0", (V5,), f"10 12 {_MQTT5} 02 003C 05 2700000000 0000", P),
     _bad("problem information 2", (V5,), f"10 0F {_MQTT5} 02 003C 02 1702 0000", P),
     _bad("property twice", (V5,), f"10 11 {_MQTT5} 02 003C 04 17001700 0000", P),
@@ -503,8 +499,8 @@ MALFORMED_PACKETS = (
     _bad("publish, wildcard", V3, "30 05 0003 612F23", R.TOPIC_NAME_INVALID, v3="3.3.2-2 4.7.1-1"),
     _bad("publish 5, wildcard", (V5,), "30 04 00012B 00", R.TOPIC_NAME_INVALID, v5="3.3.2-2 4.7.0-1"),
     _bad("publish, no topic", V3, "30 02 0000", R.TOPIC_NAME_INVALID, v3="4.7.3-1"),
-    _bad("publish 5, no topic and no alias (M37 f)", (V5,), "30 03 0000 00", P, v5="4.7.3-1"),
-    _bad("publish 5, alias 0 (M37 a)", (V5,), "30 07 000161 03 230000", R.TOPIC_ALIAS_INVALID, v5="3.3.2-8"),
+    _bad("publish 5, no topic and no alias", (V5,), "30 03 0000 00", P, v5="4.7.3-1"),
+    _bad("publish 5, alias 0", (V5,), "30 07 000161 03 230000", R.TOPIC_ALIAS_INVALID, v5="3.3.2-8"),
     _bad("publish, U+0000", OLD_AND_NEW, "30 04 000100 00", M, v3="1.5.3-2 4.7.3-2", v5="1.5.4-2 4.7.3-2"),
     _bad(
         "publish, not UTF-8", OLD_AND_NEW, "30 05 0002C080 00", M, v3="1.5.3-1 3.3.2-1", v5="1.5.4-1 3.3.2-1"
@@ -513,9 +509,7 @@ MALFORMED_PACKETS = (
     _bad("publish, id cut", OLD_AND_NEW, "32 04 000161 00", M),
     _bad("publish, id 0", OLD_AND_NEW, "32 06 000161 0000 00", P, v3="2.3.1-1", v5="2.2.1-3"),
     _bad("publish 5, no properties", (V5,), "30 03 000161", M, v5="2.2.2-1"),
-    _bad(
-        "publish 5, non-minimal property length (M06 d)", (V5,), "32 08 000170 0009 8000 78", M, v5="1.5.5-1"
-    ),
+    _bad("publish 5, non-minimal property length", (V5,), "32 08 000170 0009 8000 78", M, v5="1.5.5-1"),
     _bad("publish 5, property length too large", (V5,), "30 05 000161 05 01", M),
     _bad("publish 5, format 2", (V5,), "30 06 000161 02 0102", P),
     _bad("publish 5, response topic with a wildcard", (V5,), "30 08 000161 04 0800012B", P, v5="3.3.2-14"),
@@ -525,9 +519,7 @@ MALFORMED_PACKETS = (
     _bad("puback, id 0", OLD_AND_NEW, "40 02 0000", P),
     _bad("puback 5, reason of another packet", (V5,), "40 03 0001 92", M),
     _bad("puback 5, bytes left over", (V5,), "40 05 0001 00 00 00", M),
-    _bad(
-        "pubrel, wrong flags (M31)", OLD_AND_NEW, "60 02 1234", M, v3="2.2.2-2 3.6.1-1", v5="2.1.3-1 3.6.1-1"
-    ),
+    _bad("pubrel, wrong flags", OLD_AND_NEW, "60 02 1234", M, v3="2.2.2-2 3.6.1-1", v5="2.1.3-1 3.6.1-1"),
     _bad("pubrel 3.1.1, dup", NEW, "6A 02 1234", M),
     _bad(
         "subscribe, wrong flags",
@@ -568,13 +560,11 @@ MALFORMED_PACKETS = (
     _bad("subscribe, empty filter", V3, "82 05 0002 0000 00", R.TOPIC_FILTER_INVALID, v3="4.7.3-1"),
     _bad("unsubscribe, no filter", V3, "A2 02 0002", P, v3="3.10.3-2"),
     _bad("unsubscribe, filter +a", V3, "A2 06 0002 00022B61", R.TOPIC_FILTER_INVALID, v3="4.7.1-3"),
-    _bad("pingreq with a body (M06 a)", OLD_AND_NEW, "C0 02 C000", M),
+    _bad("pingreq with a body", OLD_AND_NEW, "C0 02 C000", M),
     _bad("pingresp with a body", OLD_AND_NEW, "D0 01 00", M),
-    _bad(
-        "disconnect, wrong flags (M24)", OLD_AND_NEW, "E1 00", M, v3="2.2.2-2 3.14.1-1", v5="2.1.3-1 3.14.1-1"
-    ),
+    _bad("disconnect, wrong flags", OLD_AND_NEW, "E1 00", M, v3="2.2.2-2 3.14.1-1", v5="2.1.3-1 3.14.1-1"),
     _bad("disconnect 3.x with a body", V3, "E0 01 00", M),
-    _bad("disconnect 5, unknown reason (M24)", (V5,), "E0 02 FF 00", M),
+    _bad("disconnect 5, unknown reason", (V5,), "E0 02 FF 00", M),
     _bad("disconnect 5, bytes left over", (V5,), "E0 03 00 00 00", M),
     _bad("auth in 3.x", V3, "F0 00", M),
     _bad("auth, unknown reason", (V5,), "F0 02 01 00", M),
@@ -586,7 +576,7 @@ MALFORMED_PACKETS = (
     _bad("suback, empty", V3, "90 02 0002", M),
     _bad("unsuback 3.x, codes", V3, "B0 03 0002 00", M),
     _bad("unsuback 5, empty", (V5,), "B0 03 0002 00", M),
-    _bad("length of five bytes (M06 b)", OLD_AND_NEW, "30 FFFFFFFF 01", M),
+    _bad("length of five bytes", OLD_AND_NEW, "30 FFFFFFFF 01", M),
     _bad("length in more bytes than need be", (V5,), "C0 80 00", M, v5="1.5.5-1"),
     _bad("publish 5, response topic not UTF-8", (V5,), "30 08 000161 04 080001FF", M, v5="3.3.2-13"),
     _bad("publish 5, content type not UTF-8", (V5,), "30 08 000161 04 030001FF", M, v5="3.3.2-19"),

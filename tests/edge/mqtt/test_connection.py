@@ -101,7 +101,7 @@ class TestFromThePeer:
     @pytest.mark.parametrize(
         ("version", "answer"), [(V5, "70 03 1234 92"), (V311, "70 02 1234"), (V31, "70 02 1234")]
     )
-    def test_pubrel_for_an_unknown_identifier(self, version: ProtocolVersion, answer: str) -> None:  # M31
+    def test_pubrel_for_an_unknown_identifier(self, version: ProtocolVersion, answer: str) -> None:
         server = connected_server(version)
         receive(server, PubRel(0x1234))
         assert sent(server) == bytes.fromhex(answer)
@@ -169,7 +169,7 @@ class TestFromThePeer:
         assert sent(again) == bytes.fromhex("40 02 0002")
         assert again.unfinished == 0
 
-    def test_receive_maximum(self) -> None:  # M35 (d)
+    def test_receive_maximum(self) -> None:
         server = connected_server(V5, ServerLimits(receive_maximum=2))
         events = receive(server, *[Publish("a", qos=2, packet_id=n) for n in (1, 2, 3)])
         assert events[2:] == [ConnectionEnded(R.RECEIVE_MAXIMUM_EXCEEDED, True)]
@@ -203,7 +203,7 @@ class TestTopicAlias:
         return Publish(topic, **more, properties=Properties(topic_alias=alias, content_type="t"))
 
     @pytest.mark.mqtt(v5="3.3.2-12")
-    def test_an_alias_can_be_remapped(self) -> None:  # M37 (d); all up to our maximum
+    def test_an_alias_can_be_remapped(self) -> None:  # all up to our maximum
         server = connected_server(V5)
         events = receive(
             server, self.publish("a", 1), self.publish("b", 1), self.publish("", 1), self.publish("c", 10)
@@ -213,8 +213,8 @@ class TestTopicAlias:
     @pytest.mark.parametrize(
         ("topic", "alias", "reason"),
         [
-            ("a", 11, R.TOPIC_ALIAS_INVALID),  # M37 (b)
-            ("", 1, R.PROTOCOL_ERROR),  # M37 (c)
+            ("a", 11, R.TOPIC_ALIAS_INVALID),
+            ("", 1, R.PROTOCOL_ERROR),
         ],
     )
     def test_an_invalid_alias_closes_the_connection(self, topic: str, alias: int, reason: R) -> None:
@@ -225,7 +225,7 @@ class TestTopicAlias:
         assert receive(server, self.publish("a", 1)) == [ConnectionEnded(R.TOPIC_ALIAS_INVALID, True)]
 
     @pytest.mark.mqtt(v5="3.3.2-7")
-    def test_lives_as_long_as_the_connection(self) -> None:  # M37 (e)
+    def test_lives_as_long_as_the_connection(self) -> None:
         server = connected_server(V5)
         receive(server, self.publish("a", 1))
         again = resumed(server.session)
@@ -276,7 +276,7 @@ class TestToThePeer:
         assert read_all([head, tail], V311) == [Publish("a", bytes(50_000), 1, packet_id=1)]
 
     @pytest.mark.mqtt(v5="3.3.4-9 4.9.0-2")
-    def test_receive_maximum_limits_deliveries_in_flight(self) -> None:  # M35 (a)
+    def test_receive_maximum_limits_deliveries_in_flight(self) -> None:
         server = v5_server(receive_maximum=2)
         had_room = server.has_room
         outcomes = [server.deliver(MESSAGE, 1 + n % 2) for n in range(6)]
@@ -308,7 +308,7 @@ class TestToThePeer:
 
     @pytest.mark.mqtt(v5="3.1.2-24 3.1.2-25")
     @pytest.mark.parametrize("qos", [0, 1, 2])
-    def test_maximum_packet_size(self, qos: int) -> None:  # M36
+    def test_maximum_packet_size(self, qos: int) -> None:
         server = v5_server(maximum_packet_size=99)
         largest = 99 - 2 - 3 - 1 - (2 if qos else 0)
         assert server.deliver(OutgoingMessage("a", bytes(largest)), qos) is DeliveryOutcome.SENT
@@ -339,7 +339,7 @@ class TestToThePeer:
         assert server.deliver(message, 1, now=9.0) is DeliveryOutcome.QUEUED
         assert server.deliver(MESSAGE, 1, now=9.0) is DeliveryOutcome.QUEUED
         server.data_to_send()
-        server.receive_data(packet_bytes(PubAck(1)), 10.5)  # M21: a delivery in flight completes normally
+        server.receive_data(packet_bytes(PubAck(1)), 10.5)  # a delivery in flight completes normally
         assert server.events_received() == [
             DeliveryCompleted(1, message),
             DeliveryDropped(message, DeliveryOutcome.DROPPED_EXPIRED),
@@ -352,9 +352,7 @@ class TestAcknowledgements:
     @pytest.mark.parametrize(
         ("qos", "answer"), [(2, PubAck(1)), (1, PubRec(1)), (2, PubComp(1)), (1, PubComp(1))]
     )
-    def test_the_wrong_acknowledgement_type_is_a_protocol_error(
-        self, qos: int, answer: PubAck
-    ) -> None:  # M33
+    def test_the_wrong_acknowledgement_type_is_a_protocol_error(self, qos: int, answer: PubAck) -> None:
         server = connected_server(V5)
         server.deliver(MESSAGE, qos)
         assert receive(server, answer) == [ConnectionEnded(R.PROTOCOL_ERROR, True)]
@@ -381,7 +379,7 @@ class TestResumption:
         v5="3.3.1-1 4.3.2-3 4.3.3-3 4.3.3-5 4.3.3-6 4.4.0-1",
     )
     @pytest.mark.parametrize("version", ProtocolVersion)
-    def test_each_flow_resumes_at_its_stage(self, version: ProtocolVersion) -> None:  # M32
+    def test_each_flow_resumes_at_its_stage(self, version: ProtocolVersion) -> None:
         server = connected_server(version)
         for qos in (1, 2, 2, 1):
             server.deliver(MESSAGE, qos)
@@ -397,7 +395,7 @@ class TestResumption:
         receive(again, PubAck(1), PubRec(2), PubComp(3), PubComp(2), PubAck(4))
         assert again.in_flight == 0
 
-    def test_resends_obey_a_smaller_window(self) -> None:  # M35 (b)
+    def test_resends_obey_a_smaller_window(self) -> None:
         server = v5_server(receive_maximum=2)
         for _ in range(3):
             server.deliver(MESSAGE, 1)
@@ -410,7 +408,7 @@ class TestResumption:
         assert read_all(again.data_to_send(), V5) == [Publish("a", b"x", 1, packet_id=3)]
 
     @pytest.mark.mqtt(v5="3.1.2-25")
-    def test_resends_above_a_smaller_packet_limit_are_dropped(self) -> None:  # M21, third run
+    def test_resends_above_a_smaller_packet_limit_are_dropped(self) -> None:
         server = v5_server(receive_maximum=1)
         large, small = OutgoingMessage("a", bytes(1024)), OutgoingMessage("a", bytes(10))
         for message in (large, large, small):
@@ -421,7 +419,7 @@ class TestResumption:
         assert (again.in_flight, again.queued) == (1, 0)
 
     @pytest.mark.mqtt(v5="4.3.3-7")
-    def test_an_expired_message_in_flight_is_resent(self) -> None:  # M21, second run
+    def test_an_expired_message_in_flight_is_resent(self) -> None:
         server = connected_server(V5)
         message = OutgoingMessage("a", b"x", expires_at=2.0)
         server.deliver(message, 2, now=1.0)

@@ -79,5 +79,5 @@ def test_diagnostics_are_omitted_if_the_client_declines_them(bare: Packet, words
     explained = replace(bare, properties=words)  # type: ignore[arg-type]
     server = server_for(request_problem_information=0)
     server._send(explained)
-    is_told = isinstance(bare, ConnAck | Publish | Disconnect)
-    assert sent(server) == write_packet(explained if is_told else bare, V5)
+    is_notified = isinstance(bare, ConnAck | Publish | Disconnect)
+    assert sent(server) == write_packet(explained if is_notified else bare, V5)

@@ -89,7 +89,7 @@ def test_the_limit_counts_the_whole_packet() -> None:
         framer.next_frame()
 
 
-def test_announced_bytes_cost_nothing() -> None:  # M06 (c)
+def test_announced_bytes_cost_nothing() -> None:
     framer = Framer(300_000_000)
     framer.feed(b"\x30\xff\xff\xff\x7f" + bytes(10))
     assert framer.next_frame() is None

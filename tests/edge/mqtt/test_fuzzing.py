@@ -165,9 +165,9 @@ def stream(version: ProtocolVersion, noise: random.Random) -> bytes:
 
 @BOUNDED
 @given(st.lists(st.binary(max_size=80), max_size=6), st.booleans())
-def test_a_server_survives_arbitrary_bytes(chunks: list[bytes], is_let_in: bool) -> None:
+def test_a_server_survives_arbitrary_bytes(chunks: list[bytes], is_accepted: bool) -> None:
     application = Application(ServerConnection(LIMITS, 0.0), random.Random(1), False)
-    if is_let_in:
+    if is_accepted:
         application.receive(packet_bytes(Connect("c", V5)))
     for chunk in chunks:
         application.receive(chunk)

@@ -76,7 +76,7 @@ class TestDeliveries:
         ]
         assert sent(server) == b""
 
-    def test_a_received_delivery_resumes_with_pubrel(self) -> None:  # M32 (c)
+    def test_a_received_delivery_resumes_with_pubrel(self) -> None:
         server = kept_server()
         server.resume_release(7, MESSAGE)
         assert sent(server) == bytes.fromhex("62 02 0007")
@@ -107,20 +107,20 @@ class TestDeliveries:
         assert sent(server) == bytes.fromhex("32 06 000161 0002 78")
 
     @pytest.mark.mqtt(v5="3.3.2-5 4.3.3-7")
-    def test_expired_is_dropped_unless_it_may_have_been_sent(self) -> None:  # M21
+    def test_expired_is_dropped_unless_it_may_have_been_sent(self) -> None:
         server = connected_server(V311)
         expired = OutgoingMessage("a", b"x", expires_at=1.0)
         assert server.deliver_as(1, expired, 2, now=2.0) is DeliveryOutcome.DROPPED_EXPIRED
         assert server.deliver_as(1, expired, 2, dup=True, now=2.0) is DeliveryOutcome.SENT
 
-    def test_the_remaining_expiry_is_computed_at_send_time(self) -> None:  # M20
+    def test_the_remaining_expiry_is_computed_at_send_time(self) -> None:
         server = connected_server()
         server.deliver_as(7, OutgoingMessage("a", expires_at=100.0), 1, now=60.0)
         (publish,) = read_all(server.data_to_send(), V5)
         assert isinstance(publish, Publish)
         assert publish.properties.message_expiry_interval == 40
 
-    def test_an_oversize_message_takes_no_window_slot(self) -> None:  # M36
+    def test_an_oversize_message_takes_no_window_slot(self) -> None:
         server = kept_server(V5, maximum_packet_size=30, receive_maximum=1)
         assert server.deliver_as(1, OutgoingMessage("a", bytes(50)), 1) is DeliveryOutcome.DROPPED_TOO_LARGE
         assert server.can_deliver_as(1)
@@ -158,7 +158,7 @@ class TestMessagesFromThePeer:
         assert sent(server) == bytes.fromhex("50 02 0005")
         assert receive(server, PubRel(5)) == [ReleaseReceived(5)]
 
-    def test_an_unknown_pubrel_is_answered_at_once(self) -> None:  # M31
+    def test_an_unknown_pubrel_is_answered_at_once(self) -> None:
         assert receive(server := kept_server(), PubRel(0x1234)) == []
         assert sent(server) == bytes.fromhex("70 02 1234")
 

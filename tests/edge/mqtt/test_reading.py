@@ -114,7 +114,7 @@ class TestTopicCache:
             assert len(reading._topics) <= 4 or number == 0
 
     def test_long_topics_are_not_cached(self) -> None:
-        topic = b"x" * 65_535  # M09 (a)
+        topic = b"x" * 65_535
         packet = reading.read_publish(0x30, b"\xff\xff" + topic, ProtocolVersion.V3_1_1)
         assert packet.topic == topic.decode()
         assert topic not in reading._topics
@@ -130,13 +130,13 @@ def test_a_bad_connect_reports_the_version_to_answer_in() -> None:
         with pytest.raises(RemoteProtocolError) as caught:
             read_all([case.data], ProtocolVersion.V5)
         assert caught.value.version is case.versions[0]
-    with pytest.raises(RemoteProtocolError) as caught:  # M05 (d)
+    with pytest.raises(RemoteProtocolError) as caught:
         read_all([bytes.fromhex("10 0C 0004 4D515478 04 02 003C 0000")], ProtocolVersion.V5)
     assert caught.value.version is None
 
 
 def test_longest_topic_of_three_byte_characters() -> None:
-    topic = "\u20ac" * 21_845  # M09 (b)
+    topic = "\u20ac" * 21_845
     body = b"\xff\xff" + topic.encode() + b"\0"
     assert reading.read_publish(0x30, body, ProtocolVersion.V5).topic == topic
 

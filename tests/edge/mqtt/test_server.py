@@ -124,7 +124,7 @@ class TestConnect:
             assert connack.reason_code == R.PAYLOAD_FORMAT_INVALID
 
     @pytest.mark.mqtt(v5="3.1.3-7 3.2.2-16")
-    def test_v5_without_an_id_must_get_one(self) -> None:  # M01 (b)
+    def test_v5_without_an_id_must_get_one(self) -> None:
         server = opened("10 0D 0004 4D515454 05 00 003C 00 0000")
         assert server.events_received() == [ConnectReceived(Connect("", V5, False))]
         with pytest.raises(LocalProtocolError):
@@ -134,17 +134,17 @@ class TestConnect:
     @pytest.mark.parametrize(
         ("data", "answer"),
         [
-            ("10 0C 0004 4D515454 04 00 003C 0000", "20 02 00 02"),  # M01 (a)
-            ("10 26 0006 4D5149736470 03 02 003C 0018" + "41" * 24, "20 02 00 02"),  # M05 (b)
+            ("10 0C 0004 4D515454 04 00 003C 0000", "20 02 00 02"),
+            ("10 26 0006 4D5149736470 03 02 003C 0018" + "41" * 24, "20 02 00 02"),
             ("10 0E 0006 4D5149736470 03 02 003C 0000", "20 02 00 02"),
-            ("10 0C 0004 4D515454 03 02 003C 0000", "20 02 00 01"),  # M05 (c)
+            ("10 0C 0004 4D515454 03 02 003C 0000", "20 02 00 01"),
             ("10 0E 0006 4D5149736470 04 02 003C 0000", "20 02 00 01"),
-            ("10 0C 0004 4D515478 04 02 003C 0000", ""),  # M05 (d)
+            ("10 0C 0004 4D515478 04 02 003C 0000", ""),
             ("10 0D 0004 4D515478 05 02 003C 00 0000", ""),
-            ("10 12 0004 4D515454 04 42 003C 000170 0003707764", ""),  # M04 (a)
-            ("10 0D 0004 4D515454 04 0A 003C 000171", ""),  # M04 (b)
-            ("10 0D 0004 4D515454 04 03 003C 000172", ""),  # M04 (c)
-            ("10 15 0004 4D515454 04 1E 003C 000177 0003772F74 000178", ""),  # M04 (d)
+            ("10 12 0004 4D515454 04 42 003C 000170 0003707764", ""),
+            ("10 0D 0004 4D515454 04 0A 003C 000171", ""),
+            ("10 0D 0004 4D515454 04 03 003C 000172", ""),
+            ("10 15 0004 4D515454 04 1E 003C 000177 0003772F74 000178", ""),
             ("C0 00", ""),  # [MQTT-3.1.0-1]
             ("474554202F", ""),
         ],
@@ -158,7 +158,7 @@ class TestConnect:
         assert not event.will_wanted
 
     @pytest.mark.parametrize("level", ["06", "FF"])
-    def test_levels_above_5_get_a_v5_connack(self, level: str) -> None:  # M05 (c)
+    def test_levels_above_5_get_a_v5_connack(self, level: str) -> None:
         server = opened(f"10 0D 0004 4D515454 {level} 02 003C 00 0000")
         (packet,) = sent_packets(server)
         assert isinstance(packet, ConnAck)
@@ -179,10 +179,10 @@ class TestConnect:
             assert packet.reason_code == case.reason
             assert packet.properties.reason_string
         else:
-            is_told = case.reason is R.UNSUPPORTED_PROTOCOL_VERSION
-            assert sent(server) == (bytes.fromhex("20 02 00 01") if is_told else b"")
+            is_notified = case.reason is R.UNSUPPORTED_PROTOCOL_VERSION
+            assert sent(server) == (bytes.fromhex("20 02 00 01") if is_notified else b"")
 
-    def test_mqtt_3_1_client_id_length(self) -> None:  # M05
+    def test_mqtt_3_1_client_id_length(self) -> None:
         data = "10 25 0006 4D5149736470 03 02 003C 0017" + "41" * 23
         assert isinstance(opened(data).events_received()[0], ConnectReceived)
         relaxed = ServerLimits(strict_3_1_client_id=False)
@@ -228,7 +228,7 @@ class TestConnect:
         server.refuse(R.BANNED)
         assert sent(server) == b""
 
-    def test_connack_omits_a_reason_string_that_does_not_fit(self) -> None:  # M36
+    def test_connack_omits_a_reason_string_that_does_not_fit(self) -> None:
         small = Connect("c", V5, properties=Properties(maximum_packet_size=20))
         server = opened(packet_bytes(small))
         server.refuse(R.BANNED, "a reason much longer than twenty bytes")
@@ -288,7 +288,7 @@ class TestTime:
         assert opened(packet_bytes(Connect("c"), V311)).deadline() is None
 
     @pytest.mark.mqtt(v3="3.1.2-24")
-    def test_any_complete_packet_resets_keep_alive(self) -> None:  # M48 (a)
+    def test_any_complete_packet_resets_keep_alive(self) -> None:
         server = connected_server(V311, connect=Connect("c", keep_alive=2))
         assert server.deadline() == 3.0
         for second in range(1, 16):
@@ -298,7 +298,7 @@ class TestTime:
         assert server.deadline() == 18.0
 
     @pytest.mark.mqtt(v3="3.1.2-24")
-    def test_outbound_and_partial_packets_do_not_reset_keep_alive(self) -> None:  # M48 (b), (c)
+    def test_outbound_and_partial_packets_do_not_reset_keep_alive(self) -> None:
         server = connected_server(V311, connect=Connect("c", keep_alive=2))
         for tenth in range(0, 29, 2):
             server.deliver(_message(), 0)
@@ -318,7 +318,7 @@ class TestTime:
         assert isinstance(packet, Disconnect)
         assert packet.reason_code == R.KEEP_ALIVE_TIMEOUT
 
-    def test_zero_never_times_out_in_3_x(self) -> None:  # M48 (d)
+    def test_zero_never_times_out_in_3_x(self) -> None:
         assert connected_server(V311, connect=Connect("c", keep_alive=0)).deadline() is None
         assert connected_server(V311, connect=Connect("c", keep_alive=65_535)).deadline() == 98_302.5
 
@@ -363,11 +363,11 @@ class TestRequests:
     def test_3_x_has_no_reasons(self) -> None:
         server = connected_server(V311)
         server.confirm_subscribe(2, [1, R.NOT_AUTHORIZED])
-        server.confirm_unsubscribe(3, [R.SUCCESS, R.NO_SUBSCRIPTION_EXISTED])  # M49
+        server.confirm_unsubscribe(3, [R.SUCCESS, R.NO_SUBSCRIPTION_EXISTED])
         assert sent(server) == bytes.fromhex("90 04 0002 01 80 B0 02 0003")
 
     @pytest.mark.mqtt(v5="3.1.2-29")
-    def test_no_problem_information(self) -> None:  # M40
+    def test_no_problem_information(self) -> None:
         server = opened("10 11 0004 4D515454 05 02 003C 02 1700 00027069")
         server.accept(properties=Properties(reason_string="welcome"))
         (connack,) = sent_packets(server)
@@ -384,7 +384,7 @@ class TestRequests:
         assert isinstance(disconnect, Disconnect)
         assert disconnect.properties.reason_string
 
-    def test_reason_strings_that_do_not_fit_are_dropped(self) -> None:  # M36
+    def test_reason_strings_that_do_not_fit_are_dropped(self) -> None:
         connect = Connect("c", V5, properties=Properties(maximum_packet_size=20))
         server = connected_server(V5, connect=connect)
         server.confirm_subscribe(1, [R.NOT_AUTHORIZED], Properties(reason_string="a reason of many bytes"))
@@ -397,7 +397,7 @@ class TestEnd:
     @pytest.mark.parametrize(
         ("version", "data", "will_wanted"),
         [
-            (V5, "E0 02 04 00", True),  # M24
+            (V5, "E0 02 04 00", True),
             (V5, "E0 02 FF 00", True),
             (V5, "E0 00", False),
             (V5, "E0 01 82", True),
@@ -418,7 +418,7 @@ class TestEnd:
         server.receive_data(b"\xc0\x00", 2.0)
         assert server.events_received() == []
 
-    def test_eof_requests_the_will(self) -> None:  # M24
+    def test_eof_requests_the_will(self) -> None:
         server = connected_server()
         server.receive_eof(1.0)
         assert server.events_received() == [ConnectionEnded(None, True)]
@@ -467,13 +467,13 @@ class TestEnd:
                 [reason] if version is V5 else []
             )
 
-    def test_pings_before_a_fault_are_answered(self) -> None:  # M06 (a)
+    def test_pings_before_a_fault_are_answered(self) -> None:
         server = connected_server(V311)
         server.receive_data(bytes.fromhex("C0 00 C0 02 C0 00"), 1.0)
         assert sent(server) == bytes.fromhex("D0 00")
         assert server.close_wanted
 
-    def test_a_packet_above_the_limit(self) -> None:  # M06 (c)
+    def test_a_packet_above_the_limit(self) -> None:
         server = connected_server()
         server.receive_data(bytes.fromhex("30 FF FF FF 7F"), 1.0)
         assert server.events_received() == [ConnectionEnded(R.PACKET_TOO_LARGE, True)]

@@ -109,15 +109,15 @@ async def test_a_gateway_kill_frees_exclusive_filters_of_clean_sessions(
     stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str
 ) -> None:
     """A persistent session keeps its subscription, whichever gateway the client reconnects to."""
-    lasting = Properties(session_expiry_interval=600)
-    clean, kept = await connect(gw2), await connect(gw2, properties=lasting)
+    persistent = Properties(session_expiry_interval=600)
+    clean, kept = await connect(gw2), await connect(gw2, properties=persistent)
     other, free, held = await connect(gw1), f"$exclusive/{topic}/free", f"$exclusive/{topic}/held"
     await clean.subscribe(free, qos=1)
     await kept.subscribe(held, qos=1)
     restarts = stack.kill("gw2")
     while await within(other.client.subscribe(Subscription(free, 1))) != (1,):
         pass
-    back = await connect(gw1, client_id=kept.client_id, clean_start=False, properties=lasting)
+    back = await connect(gw1, client_id=kept.client_id, clean_start=False, properties=persistent)
     assert await within(other.client.subscribe(Subscription(held, 1))) == (ReasonCode.QUOTA_EXCEEDED,)
     await other.publish(f"{topic}/held", "for its holder")
     assert await back.payloads() == ["for its holder"]

@@ -45,7 +45,7 @@ async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
     await connect(gw2, will=Will(topic, b"said", 2, properties=SAID))
     await dying("plain")
     await dying("retained", retain=True)
-    await dying("lasting", expiry=300)
+    await dying("persistent", expiry=300)
     await dying("large" + "." * 60_000)
     await dying("expires", expiry=1, delay=100)
     await dying("delayed", expiry=300, delay=4)
@@ -63,7 +63,7 @@ async def test_another_gateway_publishes_the_wills_of_one_that_is_killed(
     assert back.client.connected.result().session_present
     came = await watcher.take(8)
     payloads = [message.payload.decode().rstrip(".") for message in came]
-    at_once = ["3.1.1", "large", "lasting", "plain", "retained", "said"]
+    at_once = ["3.1.1", "large", "persistent", "plain", "retained", "said"]
     assert sorted(payloads) == sorted([*at_once, "expires", "delayed"])
     assert [message.retain for message in came] == [payload == "retained" for payload in payloads]
     [said] = [message for message in came if message.payload == b"said"]

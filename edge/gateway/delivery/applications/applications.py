@@ -15,7 +15,7 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.readers import Readers
-from edge.gateway.delivery.applications.reporting import Reporting
+from edge.gateway.delivery.applications.reporting import ProgressReporter
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender
@@ -44,7 +44,7 @@ class Applications(Feeds[ApplicationFeed]):
         self._local, self._marks, self._events = local, marks, events
         self._bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)
         self._readers = Readers(config.connection, is_remote=context.link.is_remote)
-        self._reporting = Reporting(events.send)
+        self._reporting = ProgressReporter(events.send)
         self._loop = asyncio.get_running_loop()
 
     async def stop(self) -> None:

@@ -17,9 +17,9 @@ from contracts.errors import RecordError
 from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
-from edge.gateway.delivery.applications.pacing import Pace
+from edge.gateway.delivery.applications.pacing import BacklogRate
 from edge.gateway.delivery.applications.reading import Reading, Verdict
-from edge.gateway.delivery.applications.reporting import Reporting
+from edge.gateway.delivery.applications.reporting import ProgressReporter
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from kafkaio import Message as KafkaMessage
@@ -61,7 +61,7 @@ class ApplicationFeed:
         bounds: Bounds,
         counters: Counters,
         see: Callable[[int, int], None],
-        reporting: Reporting,
+        reporting: ProgressReporter,
         hold: Callable[[bool], None],
     ) -> None:
         """Prepare to deliver.
@@ -94,7 +94,7 @@ class ApplicationFeed:
         self._is_guessed = start.sent is None
         self._unknown = sender.window if start.sent is None else 0
         self._replay_end = start.replay_end
-        self._pace = Pace(bounds.replay_rate, self._loop.time())
+        self._pace = BacklogRate(bounds.replay_rate, self._loop.time())
         self._timer: asyncio.TimerHandle | None = None
         self._is_held = False
         self._is_over = False

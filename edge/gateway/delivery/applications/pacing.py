@@ -5,7 +5,7 @@ from __future__ import annotations
 _GRAIN = 0.05  # seconds of unused allowance that carry over, because timers fire late
 
 
-class Pace:
+class BacklogRate:
     """The rate of one APPLICATION's backlog."""
 
     def __init__(self, rate: float, now: float) -> None:

@@ -27,7 +27,7 @@ class Reported(Protocol):
     reading: Reading
 
 
-class Reporting:
+class ProgressReporter:
     """For all APPLICATIONs of this node."""
 
     def __init__(self, send: Callable[[str, SessionEvent, Done | None], None]) -> None:

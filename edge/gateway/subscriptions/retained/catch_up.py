@@ -14,7 +14,7 @@ from contracts.link.messages import CoordinatorChanged
 from contracts.link.port import Link
 from contracts.link.retained import RetainedMissed, Snapshot, filter_weight
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.retained.reading import Wish
+from edge.gateway.subscriptions.retained.reading import FilterLookup
 
 _REMEMBERED = 20_000  # subscriptions, as at the coordinator
 _RACE_SECONDS = 120.0  # the longest that a publish is assumed to take from its barrier to the retained log
@@ -24,7 +24,7 @@ _RACE_SECONDS = 120.0  # the longest that a publish is assumed to take from its 
 class Watch:
     """The new subscriptions of one read."""
 
-    wishes: Sequence[Wish]
+    lookups: Sequence[FilterLookup]
     first_read_at: float | None
     snapshot: Snapshot | None = None
     """Set once the read is acknowledged."""
@@ -43,9 +43,9 @@ class CatchUp:
         link.listen(RetainedMissed, self._missed)
         link.listen(CoordinatorChanged, self._coordinator_changed)
 
-    def opened(self, read_id: int, wishes: Sequence[Wish], previous: Watch | None) -> None:
+    def opened(self, read_id: int, lookups: Sequence[FilterLookup], previous: Watch | None) -> None:
         """A read was requested; `previous` is the one that it catches up with."""
-        if new := [wish for wish in wishes if wish.created_at is not None]:
+        if new := [lookup for lookup in lookups if lookup.created_at is not None]:
             self._watches[read_id] = Watch(new, previous.first_read_at if previous else None)
             self._weight += _weight(new)
         while self._weight > _REMEMBERED:
@@ -76,17 +76,17 @@ class CatchUp:
             watch.has_missed = True
             return
         self._pop(read_id)
-        for wish in watch.wishes:
-            if wish.holder.connection is not None:
-                self._read_again(wish.holder.connection, watch)
+        for lookup in watch.lookups:
+            if lookup.holder.connection is not None:
+                self._read_again(lookup.holder.connection, watch)
                 return
 
     def _is_old(self, watch: Watch) -> bool:
         return watch.first_read_at is not None and self._answered_at - watch.first_read_at > _RACE_SECONDS
 
     def _pop(self, read_id: int) -> None:
-        self._weight -= _weight(self._watches.pop(read_id).wishes)
+        self._weight -= _weight(self._watches.pop(read_id).lookups)
 
 
-def _weight(wishes: Sequence[Wish]) -> int:
-    return sum(filter_weight(wish.filter) for wish in wishes)
+def _weight(lookups: Sequence[FilterLookup]) -> int:
+    return sum(filter_weight(lookup.filter) for lookup in lookups)

@@ -99,13 +99,13 @@ class Copies:
 
     def _send(self, reading: Reading, copy: RetainedCopy) -> bool:
         """Send or skip a copy; False if it has to wait."""
-        connection, wish = self._connection, reading.wishes[copy.index]
-        subscription = self._local.holders(wish.filter).get(connection)
-        if subscription is None or wish.holder.connection is None:
+        connection, lookup = self._connection, reading.lookups[copy.index]
+        subscription = self._local.holders(lookup.filter).get(connection)
+        if subscription is None or lookup.holder.connection is None:
             return True
-        kind, position = reading.kind(wish), (copy.partition, copy.offset)
+        kind, position = reading.kind(lookup), (copy.partition, copy.offset)
         decision = self._order.decide(
-            kind, connection, wish.since, wish.filter, copy.topic, *position, subscription.is_newer_than
+            kind, connection, lookup.since, lookup.filter, copy.topic, *position, subscription.is_newer_than
         )
         if decision is Decision.WAIT:
             self._awaits_downlink = True
@@ -122,7 +122,7 @@ class Copies:
                 return False
             connection.outflow.passed()
         if self._deliver(subscription, copy, qos) and kind is Kind.NEW:
-            self._order.sent(connection, wish.filter, copy.topic, *position)
+            self._order.sent(connection, lookup.filter, copy.topic, *position)
         return True
 
     def _deliver(self, subscription: Subscription, copy: RetainedCopy, qos: int) -> bool:

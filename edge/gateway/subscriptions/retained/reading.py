@@ -39,7 +39,7 @@ class Holder:
 
 
 @dataclass(slots=True, eq=False)
-class Wish:
+class FilterLookup:
     """A filter of a SUBSCRIBE whose retained messages are wanted."""
 
     position: int
@@ -73,7 +73,7 @@ class Reading:
         self,
         paging: Paging,
         query: ReadRetained,
-        wishes: Sequence[Wish],
+        lookups: Sequence[FilterLookup],
         on_page: Callable[[], None],
         backlog: int,
     ) -> None:
@@ -82,11 +82,11 @@ class Reading:
         Args:
             paging: The edge's shared state.
             query: The read, without a page size.
-            wishes: By the index of the query's filters.
+            lookups: By the index of the query's filters.
             on_page: Called after each page.
             backlog: How many earlier reads the connection has not consumed.
         """
-        self.id, self.wishes = query.read_id, wishes
+        self.id, self.lookups = query.read_id, lookups
         self.snapshot: Snapshot | None = None
         """Set by the first page."""
         self._paging, self._query, self._on_page = paging, query, on_page
@@ -105,11 +105,11 @@ class Reading:
         """Whether all copies are consumed."""
         return not self._copies and not self._has_more
 
-    def kind(self, wish: Wish) -> Kind:
+    def kind(self, lookup: FilterLookup) -> Kind:
         """Why a filter's copies are sent."""
         if self._query.missed_since is not None:
             return Kind.MISSED
-        return Kind.AGAIN if wish.created_at is None else Kind.NEW
+        return Kind.AGAIN if lookup.created_at is None else Kind.NEW
 
     def peek(self) -> RetainedCopy | None:
         """The next copy, if it has arrived."""
@@ -124,7 +124,7 @@ class Reading:
         if self._has_more and not self._is_asking and len(self._copies) < max(self._last_page_length, 1):
             self._is_asking = True
             ended = frozenset(
-                index for index, wish in enumerate(self.wishes) if wish.holder.connection is None
+                index for index, lookup in enumerate(self.lookups) if lookup.holder.connection is None
             )
             self._paging.link.ask(NextRetainedPage(self.id, self._paging.page_bytes, ended), self._take)
 
@@ -148,7 +148,7 @@ class Reading:
         order.resize(page.retained_count)
         is_whole = self.snapshot is None and not page.has_more
         copies = page.copies if is_whole else [copy for copy in page.copies if self._record(copy)]
-        self._copies.extend((copy, order.pin(self.wishes[copy.index].filter, copy.topic)) for copy in copies)
+        self._copies.extend((copy, order.pin(self.lookups[copy.index].filter, copy.topic)) for copy in copies)
         self._last_page_length = len(copies)
         self.snapshot, self._has_more, self._is_asking = page.snapshot, page.has_more, False
         self._on_page()

@@ -21,7 +21,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.catch_up import CatchUp, Watch
 from edge.gateway.subscriptions.retained.copies import Copies
 from edge.gateway.subscriptions.retained.order import LiveOrder
-from edge.gateway.subscriptions.retained.reading import Holder, Paging, Reading, Wish
+from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
@@ -34,11 +34,11 @@ _UNKNOWN_POSITION = (0, 1 << 62)
 
 
 @dataclass(slots=True, eq=False)
-class Turn:
+class PendingPacket:
     """A SUBSCRIBE or UNSUBSCRIBE, or a part of a large one, that is not acknowledged yet."""
 
     connection: Connection
-    wishes: list[Wish] = field(default_factory=list)
+    lookups: list[FilterLookup] = field(default_factory=list)
     acknowledge: Callable[[], None] | None = None
     """Set once its records are durable."""
     read_id: int = -1
@@ -46,7 +46,7 @@ class Turn:
 
 
 class RetainedDelivery:
-    """For each packet, call `begin`, `wish` per filter, `asked`, `placed` per record, and `durable`."""
+    """For each packet, call `begin`, `add_filter` per filter, `asked`, `placed` per record, and `durable`."""
 
     def __init__(
         self,
@@ -61,18 +61,20 @@ class RetainedDelivery:
         self._paging = Paging(link, self.order)
         self._catch_up = CatchUp(link, self._read_again)
         self._holders: WeakValueDictionary[tuple[Connection, str], Holder] = WeakValueDictionary()
-        # A turn passes through these three in order.
-        self._writing: dict[Connection, deque[Turn]] = {}
-        self._reading: dict[Connection, deque[Turn]] = {}
+        # A packet passes through these three in order.
+        self._writing: dict[Connection, deque[PendingPacket]] = {}
+        self._reading: dict[Connection, deque[PendingPacket]] = {}
         self._copies: dict[Connection, Copies] = {}
 
-    def begin(self, connection: Connection) -> Turn:
+    def begin(self, connection: Connection) -> PendingPacket:
         """Reserve the next acknowledgement of a connection (I15)."""
-        turn = Turn(connection)
-        self._writing.setdefault(connection, deque()).append(turn)
-        return turn
+        pending = PendingPacket(connection)
+        self._writing.setdefault(connection, deque()).append(pending)
+        return pending
 
-    def wish(self, turn: Turn, position: int, wanted: packets.Subscription, *, is_new: bool) -> Wish | None:
+    def add_filter(
+        self, pending: PendingPacket, position: int, wanted: packets.Subscription, *, is_new: bool
+    ) -> FilterLookup | None:
         """Call it before a filter's live delivery begins. Returns None if it gets no retained messages.
 
         Retain Handling 0 gets them [MQTT-3.3.1-9], 1 only for a new subscription [MQTT-3.3.1-10], and 2 never
@@ -81,27 +83,29 @@ class RetainedDelivery:
         handling = wanted.retain_handling
         if is_group(wanted.filter) or handling == _NEVER or (handling == _ONLY_IF_NEW and not is_new):
             return None
-        holder = self._holders.setdefault((turn.connection, wanted.filter), Holder(turn.connection))
-        wish = Wish(position, wanted.filter, holder, self.order.now(), _UNKNOWN_POSITION if is_new else None)
-        turn.wishes.append(wish)
-        return wish
+        holder = self._holders.setdefault((pending.connection, wanted.filter), Holder(pending.connection))
+        lookup = FilterLookup(
+            position, wanted.filter, holder, self.order.now(), _UNKNOWN_POSITION if is_new else None
+        )
+        pending.lookups.append(lookup)
+        return lookup
 
-    def asked(self, turn: Turn) -> None:
-        """All filters of a turn are applied."""
-        if turn.wishes:
-            turn.read_id = next(self._paging.read_ids)
-            self._link.send(PrepareRetainedRead(turn.read_id))
+    def asked(self, pending: PendingPacket) -> None:
+        """All filters of a packet are applied."""
+        if pending.lookups:
+            pending.read_id = next(self._paging.read_ids)
+            self._link.send(PrepareRetainedRead(pending.read_id))
 
-    def placed(self, wish: Wish, result: Result) -> None:
-        """A wish's subscription is durable."""
-        if wish.created_at is not None and result.offset >= 0:
-            wish.created_at = result.partition, result.offset
+    def placed(self, lookup: FilterLookup, result: Result) -> None:
+        """A lookup's subscription is durable."""
+        if lookup.created_at is not None and result.offset >= 0:
+            lookup.created_at = result.partition, result.offset
 
-    def durable(self, turn: Turn, reasons: list[int], acknowledge: Callable[[], None]) -> None:
-        """All records of a turn are settled: read, acknowledge, then send the copies."""
-        connection, turn.acknowledge = turn.connection, acknowledge
-        turn.wishes = [wish for wish in turn.wishes if reasons[wish.position] < FAILURE]
-        while (turns := self._writing.get(connection)) and turns[0].acknowledge is not None:
+    def durable(self, pending: PendingPacket, reasons: list[int], acknowledge: Callable[[], None]) -> None:
+        """All records of a packet are settled: read, acknowledge, then send the copies."""
+        connection, pending.acknowledge = pending.connection, acknowledge
+        pending.lookups = [lookup for lookup in pending.lookups if reasons[lookup.position] < FAILURE]
+        while (queue := self._writing.get(connection)) and queue[0].acknowledge is not None:
             self._read(_pop_first(self._writing, connection))
         self._advance(connection)
 
@@ -114,51 +118,54 @@ class RetainedDelivery:
     def left(self, connection: Connection) -> None:
         """A connection is closed: its pending packets are never acknowledged."""
         self._writing.pop(connection, None)
-        for turn in self._reading.pop(connection, ()):
-            if turn.reading is not None:
-                turn.reading.close()
+        for pending in self._reading.pop(connection, ()):
+            if pending.reading is not None:
+                pending.reading.close()
         if (copies := self._copies.pop(connection, None)) is not None:
             copies.close()
 
     def _read_again(self, connection: Connection, previous: Watch) -> None:
         if connection.core.state is State.CONNECTED:
-            self._read(Turn(connection, list(previous.wishes), read_id=next(self._paging.read_ids)), previous)
+            self._read(
+                PendingPacket(connection, list(previous.lookups), read_id=next(self._paging.read_ids)),
+                previous,
+            )
 
-    def _read(self, turn: Turn, previous: Watch | None = None) -> None:
-        connection = turn.connection
-        turns = self._reading.setdefault(connection, deque())
-        filters = self._filters(turn)
+    def _read(self, pending: PendingPacket, previous: Watch | None = None) -> None:
+        connection = pending.connection
+        queue = self._reading.setdefault(connection, deque())
+        filters = self._filters(pending)
         if filters and connection.core.state is State.CONNECTED:
             query = ReadRetained(
-                turn.read_id,
+                pending.read_id,
                 connection.client_id,
                 filters,
                 is_persistent=connection.is_kept,
                 is_application=connection.handle is not None and connection.handle.client_type == APPLICATION,
                 missed_since=previous.snapshot if previous else None,
             )
-            backlog = len(turns) + len(self._copies.get(connection, ()))
-            turn.reading = Reading(
-                self._paging, query, turn.wishes, partial(self._advance, connection), backlog
+            backlog = len(queue) + len(self._copies.get(connection, ()))
+            pending.reading = Reading(
+                self._paging, query, pending.lookups, partial(self._advance, connection), backlog
             )
-            self._catch_up.opened(turn.read_id, turn.wishes, previous)
-        turns.append(turn)
+            self._catch_up.opened(pending.read_id, pending.lookups, previous)
+        queue.append(pending)
 
-    def _filters(self, turn: Turn) -> tuple[RetainedFilter, ...]:
+    def _filters(self, pending: PendingPacket) -> tuple[RetainedFilter, ...]:
         """Each counts as a SUBSCRIBE of its own [MQTT-3.8.4-5]."""
         return tuple(
-            RetainedFilter(index, wish.filter, held.qos, held.no_local, wish.created_at)
-            for index, wish in enumerate(turn.wishes)
-            if wish.holder.connection is not None
-            and (held := self._local.holders(wish.filter).get(turn.connection))
+            RetainedFilter(index, lookup.filter, held.qos, held.no_local, lookup.created_at)
+            for index, lookup in enumerate(pending.lookups)
+            if lookup.holder.connection is not None
+            and (held := self._local.holders(lookup.filter).get(pending.connection))
         )
 
     def _advance(self, connection: Connection) -> None:
-        """Send the pages that have arrived, and acknowledge the turns that have their first one."""
+        """Send the pages that have arrived, and acknowledge the packets that have their first one."""
         if copies := self._copies.get(connection):
             copies.pump()
-        while turns := self._reading.get(connection):
-            reading = turns[0].reading
+        while queue := self._reading.get(connection):
+            reading = queue[0].reading
             if reading is not None and reading.snapshot is None:
                 return
             if acknowledge := _pop_first(self._reading, connection).acknowledge:
@@ -178,8 +185,8 @@ class RetainedDelivery:
         self._copies[connection].add(reading)
 
 
-def _pop_first(queues: dict[Connection, deque[Turn]], connection: Connection) -> Turn:
-    turn = queues[connection].popleft()
+def _pop_first(queues: dict[Connection, deque[PendingPacket]], connection: Connection) -> PendingPacket:
+    pending = queues[connection].popleft()
     if not queues[connection]:
         del queues[connection]
-    return turn
+    return pending

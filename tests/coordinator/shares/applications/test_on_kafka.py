@@ -285,9 +285,9 @@ async def test_records_of_a_recreated_share_topic_are_not_duplicates(
     admin = AdminClient({"bootstrap.servers": cluster.kafka})
     admin.delete_topics([entity])[entity].result()
     await eventually(lambda: entity not in admin.list_topics(timeout=10).topics, "it is removed")
-    anew = cluster.topics.of_application_share(FILTER)
-    create_topics(cluster.kafka, [anew], replication=1)
-    await_empty(cluster.kafka, anew)
+    fresh = cluster.topics.of_application_share(FILTER)
+    create_topics(cluster.kafka, [fresh], replication=1)
+    await_empty(cluster.kafka, fresh)
     router = Router(cluster)
     router.written = 40
     async with members.member(one, name):

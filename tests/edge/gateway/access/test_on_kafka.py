@@ -114,15 +114,15 @@ async def test_clients_are_authenticated_and_authorized(
     listed = UnauthorizedClients(database)
     await eventually(
         lambda: any(line.client_id == "c" and line.attempts == 6 for line in listed.list()),
-        "who was turned away is on the list",
+        "who was rejected is on the list",
     )
 
 
 async def test_changes_apply_to_open_connections(start: Starting, url: str, database: Database) -> None:
     stored, blocks = StoredCredentials(database), BlockedClients(database)
     gateway, gw1 = await start("gw1", database=url)
-    lasting = Properties(session_expiry_interval=600)
-    peer = await Peer.connect(gw1, V5, "c1", properties=lasting, **ANN)
+    persistent = Properties(session_expiry_interval=600)
+    peer = await Peer.connect(gw1, V5, "c1", properties=persistent, **ANN)
     await peer.subscribe("down/a", "down/b", qos=1)
     assert await peer.publish("up/ann/1") != ReasonCode.NOT_AUTHORIZED
     stored.change_rules({"ann": lambda rules: replace(rules, publish=(), subscribe=("down/a",))})

@@ -120,7 +120,7 @@ class Setting:
         )
 
     def subscribe(self, client_id: str, filter: str, subscription: Subscription) -> None:
-        """As `Subscribing` does it, floors included."""
+        """As `SubscriptionManager` does it, floors included."""
         connection = cast(Connection, self.clients[client_id])
         held = self.local.holders(filter).get(connection)
         floors = self.marks.floors() if held is None else held.floors
@@ -145,7 +145,7 @@ def shown(message: Publish) -> Got:
     return message.payload, message.qos, message.retain, identifiers
 
 
-async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> None:  # M14, M15
+async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> None:
     here = Setting(PlayedClient("c"), PlayedClient("d"))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=1))
     here.subscribe("c", "a/+", Subscription(2, subscription_id=2, retain_as_published=True))
@@ -170,7 +170,7 @@ async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> Non
         assert here.got("c") == [(b"0:0", 1, False, (3,))]
 
 
-async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:  # M53
+async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
     here = Setting(PlayedClient("c"))
     here.subscribe("c", "#", Subscription(2, no_local=True, retain_as_published=True, subscription_id=1))
     here.take(Sent((0, 0), "a/b", publisher="c", retain=True), "#")

@@ -7,7 +7,7 @@ from dataclasses import replace
 from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
 from edge.gateway.delivery import newest as newest_module
-from edge.gateway.delivery.newest import Newest
+from edge.gateway.delivery.newest import LastSent
 from edge.gateway.subscriptions.local import Subscription
 
 
@@ -26,7 +26,7 @@ def held(*filters):
 
 
 def sent(*messages: Message) -> list[int]:
-    newest = Newest()
+    newest = LastSent()
     return [
         message.source_offset for message in messages if not newest.is_behind(message, held("#"), retain=True)
     ]
@@ -54,7 +54,7 @@ def test_an_older_copy_never_follows_a_newer_one() -> None:
 
 
 def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
-    newest = Newest()
+    newest = LastSent()
     assert not newest.is_behind(copy(5), held("#"))
     assert not newest.is_behind(
         live(4), held("#", "+")
@@ -65,7 +65,7 @@ def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
 
 
 def test_remembered_offsets_are_bounded() -> None:
-    newest = Newest()
+    newest = LastSent()
     for number in range(2 * newest_module._REMEMBERED):
         newest.is_behind(live(number, f"t/{number}"), held("#"))
     assert len(newest._sent) == newest_module._REMEMBERED

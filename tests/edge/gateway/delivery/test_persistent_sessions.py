@@ -47,7 +47,7 @@ class Resuming:
         )  # fmt: skip
         kept = PersistentSessions(**parts)
         self.connection = connection
-        kept.resume(connection, GRANTED, lambda _flows: self.done.append("let in"))
+        kept.resume(connection, GRANTED, lambda _flows: self.done.append("accepted"))
 
     def make_ready(self) -> None:
         """Complete the session lookup."""
@@ -78,7 +78,7 @@ def test_a_client_is_accepted_after_its_subscriptions_are_rerouted(client_type: 
     assert resuming.done == ["served"]
     assert resuming.connection.is_kept
     resuming.finish()
-    assert resuming.done == ["served", "attached", "let in"]
+    assert resuming.done == ["served", "attached", "accepted"]
 
 
 def test_a_non_persistent_resume_also_waits_for_rerouting() -> None:
@@ -86,7 +86,7 @@ def test_a_non_persistent_resume_also_waits_for_rerouting() -> None:
     assert resuming.done == ["served"]
     assert not resuming.connection.is_kept
     resuming.finish()
-    assert resuming.done == ["served", "let in"]
+    assert resuming.done == ["served", "accepted"]
 
 
 @pytest.mark.parametrize("client_type", [DEVICE, APPLICATION])

@@ -6,7 +6,7 @@ import pytest
 from pydantic import ValidationError
 
 from contracts.session_event import NEVER
-from edge.gateway.limits.longest import Longest
+from edge.gateway.limits.longest import ExpiryLimits
 from edge.gateway.limits.rate import Window
 from edge.gateway.settings.config import GatewayConfig
 
@@ -20,7 +20,7 @@ def test_nothing_is_limited_by_default() -> None:
     rates = (plain.incoming_rate, plain.outgoing_rate, plain.stored_rate, plain.total_rate)
     assert rates == ((), (), (), ())
     assert (plain.sessions_limit, plain.applications_limit, plain.connection_rates) == (0, 0, None)
-    assert plain.longest_sessions == Longest(604_800, 604_800)
+    assert plain.longest_sessions == ExpiryLimits(604_800, 604_800)
 
 
 def test_limits_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,7 +44,7 @@ def test_limits_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> No
     rates = given.incoming_rate + given.outgoing_rate + given.total_rate + given.stored_rate
     assert [window.count for window in rates] == [1, 2, 3, 4]
     assert (given.sessions_limit, given.applications_limit) == (7, 8)
-    assert given.longest_sessions == Longest(NEVER, 9)
+    assert given.longest_sessions == ExpiryLimits(NEVER, 9)
     assert given.connection_rates is not None
 
 

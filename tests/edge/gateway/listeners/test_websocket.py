@@ -111,7 +111,7 @@ def sub_protocol(response: bytes) -> str | None:
 async def test_subprotocol_negotiation(
     doorman: Doorman, offers: str | None, status: int, chosen: str | None
 ) -> None:
-    """M46: [MQTT-6.0.0-3], [MQTT-6.0.0-4]; nothing is answered that was not offered."""
+    """[MQTT-6.0.0-3], [MQTT-6.0.0-4]; nothing is answered that was not offered."""
     response = await answer(doorman, request(offers=offers))
     assert response.startswith(b"HTTP/1.1 %d " % status)
     assert sub_protocol(response) == chosen

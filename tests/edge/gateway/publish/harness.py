@@ -13,7 +13,7 @@ from contracts.headers import Headers
 from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import Delaying
+from coordinator.publishing.delaying import DelayedPublisher
 from coordinator.publishing.publisher import Publisher
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes
@@ -170,7 +170,7 @@ class Setting:
             self._barrier,
             self.routes,
             RetainedWriter("retained", self.kafka, lambda: {0: 5, 1: 6}),
-            Delaying(context.partitioner, self.quota),
+            DelayedPublisher(context.partitioner, self.quota),
             SimpleNamespace(superseded=(), write=lambda _, *write: self.fenced.append(write)),
         )
 

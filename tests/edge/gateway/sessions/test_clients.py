@@ -24,7 +24,7 @@ from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
-from edge.gateway.limits.longest import Longest
+from edge.gateway.limits.longest import ExpiryLimits
 from edge.gateway.link.clock import ClusterClock
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.client_types import ClientTypes
@@ -59,7 +59,7 @@ class House:
         self.unfinished: list[Callable[[], None]] = []
         self.link, self.registry = FakeLink(is_remote=is_remote), ConnectionRegistry()
         config = SimpleNamespace(
-            node="gw1", client_types=ClientTypes(), longest_sessions=longest or Longest()
+            node="gw1", client_types=ClientTypes(), longest_sessions=longest or ExpiryLimits()
         )
         context = SimpleNamespace(
             config=config,
@@ -148,7 +148,7 @@ class House:
         self.clients.ended(connection, event)
 
 
-def lasting(seconds: int) -> Properties:
+def persistent(seconds: int) -> Properties:
     """The CONNECT properties of a persistent session."""
     return Properties(session_expiry_interval=seconds)
 
@@ -165,8 +165,8 @@ async def test_no_client_is_accepted_before_the_grant() -> None:
 @pytest.mark.parametrize(
     ("version", "fields", "persistence", "expiry"),
     [
-        (V5, {"properties": lasting(60)}, True, 60),
-        (V5, {"properties": lasting(60)}, False, 0),
+        (V5, {"properties": persistent(60)}, True, 60),
+        (V5, {"properties": persistent(60)}, False, 0),
         (V5, {"clean_start": False}, True, 0),
         (ProtocolVersion.V3_1_1, {"clean_start": False}, True, NEVER),
         (ProtocolVersion.V3_1_1, {"clean_start": True}, True, 0),
@@ -194,8 +194,8 @@ async def test_an_existing_session_is_resumed_with_expiry_0(is_there: bool) -> N
 
 async def test_a_disconnect_sets_the_session_expiry() -> None:
     house = House()
-    connection = house.connected(properties=lasting(60))
-    connection.data_received(write_packet(Disconnect(0, lasting(5)), V5))
+    connection = house.connected(properties=persistent(60))
+    connection.data_received(write_packet(Disconnect(0, persistent(5)), V5))
     [ended] = house.said
     assert isinstance(ended, ConnectionEnded)
     assert ended.expiry == 5
@@ -281,7 +281,7 @@ async def test_a_takeover_waits_for_the_older_connections_pending_writes() -> No
 @pytest.mark.parametrize("clean_start", [False, True])
 async def test_a_connect_takes_effect_if_the_client_closes_before_the_grant(clean_start):
     house = House()
-    house.connect(clean_start=clean_start, properties=lasting(60)).eof_received()
+    house.connect(clean_start=clean_start, properties=persistent(60)).eof_received()
     assert house.words() == ["ConnectRequested"]
     house.grant()
     assert house.words() == ["ConnectRequested", "ConnectionEnded"]
@@ -314,7 +314,7 @@ async def test_an_end_reports_sent_offsets_only_after_deliveries(
     """Otherwise the earlier offsets remain, as they do if the grant that carries them has not arrived."""
     house = House()
     house.has_fed = was_fed
-    connection = house.connect(clean_start=False, properties=lasting(60))
+    connection = house.connect(clean_start=False, properties=persistent(60))
     if granted is not None:
         house.grant(session_present=True, **granted)
     connection.disconnect(ReasonCode.SERVER_BUSY)
@@ -362,7 +362,7 @@ def delayed(seconds: int) -> Will:
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.3-9")
 async def test_a_delayed_will_is_left_to_the_owner_on_reconnect() -> None:
     house = House()
-    connection = house.connected(properties=lasting(60), will=delayed(5))
+    connection = house.connected(properties=persistent(60), will=delayed(5))
     connection.eof_received()
     [waiting] = house.said
     assert isinstance(waiting, ConnectionEnded)
@@ -377,7 +377,7 @@ async def test_a_delayed_will_is_left_to_the_owner_on_reconnect() -> None:
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8")
 async def test_an_uncancelled_delayed_will_is_published() -> None:
     house = House()
-    house.connected(properties=lasting(1), will=delayed(60)).eof_received()
+    house.connected(properties=persistent(1), will=delayed(60)).eof_received()
     assert house.wills == []
     await asyncio.wait_for(house.published.wait(), 120.0)
     assert house.words() == ["ConnectionEnded", "ConnectionEnded"]
@@ -387,7 +387,7 @@ async def test_an_uncancelled_delayed_will_is_published() -> None:
 async def test_a_delayed_will_on_takeover(expiry: int, wills: list[bytes]) -> None:
     """Only the owner knows whether a persistent session is resumed."""
     house = House()
-    connection = house.connected(properties=lasting(expiry), will=delayed(5))
+    connection = house.connected(properties=persistent(expiry), will=delayed(5))
     assert connection.handle is not None
     house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id))
     assert house.wills == wills
@@ -405,10 +405,10 @@ def left(house: House) -> list[bool]:
 
 async def test_shutdown_disconnects_clients_and_leaves_delayed_wills_to_the_owner() -> None:
     house = House()
-    house.connected(client_id="one", properties=lasting(60), will=delayed(5))
-    house.connected(client_id="two", properties=lasting(60), will=delayed(50)).eof_received()
+    house.connected(client_id="one", properties=persistent(60), will=delayed(5))
+    house.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
     house.connected(client_id="three", will=delayed(50))
-    house.connected(client_id="four", properties=lasting(60), will=delayed(0))
+    house.connected(client_id="four", properties=persistent(60), will=delayed(0))
     house.connect("five")
     house.said.clear()
     await house.clients.close(1.0)
@@ -420,7 +420,7 @@ async def test_shutdown_disconnects_clients_and_leaves_delayed_wills_to_the_owne
 async def test_shutdown_leaves_the_will_of_a_closing_connection_to_the_owner() -> None:
     house = House()
     house.is_slow = True
-    house.connected(properties=lasting(60), will=delayed(5)).eof_received()
+    house.connected(properties=persistent(60), will=delayed(5)).eof_received()
     closing = asyncio.create_task(house.clients.close(10.0))
     await asyncio.sleep(0)
     house.unfinished.pop()()
@@ -453,9 +453,9 @@ async def test_the_owner_gets_the_will_with_the_connect() -> None:
 async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None:
     house = House()
     house.connected(client_id="one", will=delayed(0))
-    house.connected(client_id="two", properties=lasting(60), will=delayed(50)).eof_received()
-    house.connected(client_id="three", properties=lasting(60), will=delayed(50))
-    house.connected(client_id="four", properties=lasting(60))
+    house.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
+    house.connected(client_id="three", properties=persistent(60), will=delayed(50))
+    house.connected(client_id="four", properties=persistent(60))
     house.said.clear()
     house.clients.give_up()
     assert house.wills == []
@@ -464,7 +464,7 @@ async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None
 
 async def test_a_lost_connection_publishes_no_will_locally() -> None:
     house = House()
-    connection = house.connected(properties=lasting(60), will=delayed(0))
+    connection = house.connected(properties=persistent(60), will=delayed(0))
     assert connection.handle is not None
     house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id, is_lost=True))
     assert house.wills == []
@@ -475,9 +475,9 @@ async def test_a_lost_connection_publishes_no_will_locally() -> None:
 @pytest.mark.parametrize(
     ("version", "fields", "expiry", "told"),
     [
-        (V5, {"properties": lasting(60)}, 60, None),
-        (V5, {"properties": lasting(101)}, 100, 100),
-        (V5, {"properties": lasting(NEVER)}, 100, 100),
+        (V5, {"properties": persistent(60)}, 60, None),
+        (V5, {"properties": persistent(101)}, 100, 100),
+        (V5, {"properties": persistent(NEVER)}, 100, 100),
         (V5, {"clean_start": False}, 0, None),
         (ProtocolVersion.V3_1_1, {"clean_start": False}, 200, None),
         (ProtocolVersion.V3_1_1, {"clean_start": True}, 0, None),
@@ -486,7 +486,7 @@ async def test_a_lost_connection_publishes_no_will_locally() -> None:
 async def test_session_expiry_is_capped_and_reported_to_the_client(
     version: ProtocolVersion, fields: dict[str, Any], expiry: int, told: int | None
 ) -> None:
-    house = House(longest=Longest(100, 200))
+    house = House(longest=ExpiryLimits(100, 200))
     connection = house.connect(version=version, **fields)
     [asked] = house.said
     assert isinstance(asked, ConnectRequested)
@@ -498,9 +498,9 @@ async def test_session_expiry_is_capped_and_reported_to_the_client(
 
 
 async def test_a_disconnect_cannot_exceed_the_session_expiry_cap() -> None:
-    house = House(longest=Longest(100, 200))
-    connection = house.connected(properties=lasting(60))
-    connection.data_received(write_packet(Disconnect(0, lasting(NEVER)), V5))
+    house = House(longest=ExpiryLimits(100, 200))
+    connection = house.connected(properties=persistent(60))
+    connection.data_received(write_packet(Disconnect(0, persistent(NEVER)), V5))
     [ended] = house.said
     assert isinstance(ended, ConnectionEnded)
     assert ended.expiry == 100

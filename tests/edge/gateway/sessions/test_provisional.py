@@ -14,10 +14,10 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.access.house import until
-from tests.edge.gateway.sessions.test_clients import V5, House, lasting
+from tests.edge.gateway.sessions.test_clients import V5, House, persistent
 
 WILL = Will("t", b"gone")
-PERSISTENT = {"clean_start": False, "properties": lasting(60)}
+PERSISTENT = {"clean_start": False, "properties": persistent(60)}
 SUBSCRIBE = Subscribe(9, (Subscription("f" * 1_000, 1),))
 
 
@@ -143,7 +143,7 @@ async def test_a_session_that_the_edge_did_not_know_is_kept_without_its_exchange
 @pytest.mark.parametrize("moved", [False, True])
 async def test_a_clean_start_offline_releases_the_old_sessions_exchanges(site, is_online, moved):
     """Otherwise a new message with packet id 7 is dropped as a duplicate. Those from another node may be newer."""
-    send(await site.accept(clean_start=True, properties=lasting(60)), Disconnect())
+    send(await site.accept(clean_start=True, properties=persistent(60)), Disconnect())
     connection = site.connect(**PERSISTENT) if is_online else await site.accept(**PERSISTENT)
     site.clients.go_online()
     site.grant(session_present=True, moved=moved, inbound=(InboundExchange(7, "confirmed", 0, 0),))

@@ -10,7 +10,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from tests.edge.gateway.access.house import until
-from tests.edge.gateway.sessions.test_clients import V5, House, lasting
+from tests.edge.gateway.sessions.test_clients import V5, House, persistent
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ async def edge(monkeypatch):
 @pytest.mark.parametrize("is_graceful", [False, True])
 async def test_the_will_is_left_to_the_owner(edge, delay, is_graceful):
     will = Will("t", b"gone", properties=Properties(will_delay_interval=delay))
-    connection = edge.connected(will=will, properties=lasting(60))
+    connection = edge.connected(will=will, properties=persistent(60))
     if is_graceful:
         connection.data_received(write_packet(Disconnect(), V5))
     connection.connection_lost(None)

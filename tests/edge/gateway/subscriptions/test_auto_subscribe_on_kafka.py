@@ -42,8 +42,8 @@ class SubscriptionLog:
 async def test_clients_are_subscribed_automatically(cluster: Cluster, start: Starting) -> None:
     _, gw1 = await start("gw1", auto_subscribe=RULES)
     log = SubscriptionLog(cluster)
-    lasting = Properties(session_expiry_interval=600)
-    peer = await Peer.connect(gw1, V5, "c1", user_name="ann", properties=lasting)
+    persistent = Properties(session_expiry_interval=600)
+    peer = await Peer.connect(gw1, V5, "c1", user_name="ann", properties=persistent)
     other = await Peer.connect(gw1, V3_1_1, "#")
 
     def record(filter: str) -> SubscriptionRecord | None:
@@ -58,7 +58,7 @@ async def test_clients_are_subscribed_automatically(cluster: Cluster, start: Sta
     assert log.look("#", "to/#") == (None, 0)
     peer.client.drop()
     await asyncio.wait([peer.client.ended])
-    back = await Peer.connect(gw1, V5, "c1", clean_start=False, user_name="ann", properties=lasting)
+    back = await Peer.connect(gw1, V5, "c1", clean_start=False, user_name="ann", properties=persistent)
     await eventually(lambda: record("to/c1") is not None, "the rule is applied again")
     await back.subscribe("to/c1", qos=2)  # the client's own subscription wins
     await eventually(lambda: (r := record("to/c1")) is not None and r.qos == 2, "it subscribes itself")

@@ -16,7 +16,7 @@ from tests.nodes import Starting
 
 pytestmark = pytest.mark.live
 
-LASTING = Properties(session_expiry_interval=600)
+PERSISTENT = Properties(session_expiry_interval=600)
 TAKEN = ReasonCode.QUOTA_EXCEEDED
 
 
@@ -35,7 +35,7 @@ async def test_one_client_in_the_cluster_holds_an_exclusive_filter(start: Starti
     _, edge = await start("edge1", exclusive_subscriptions=True, role="edge")
     await check_races(gw1, gw2)
     await check_holding(gw1, gw2)
-    await check_lasting_sessions(edge, gw2)
+    await check_persistent_sessions(edge, gw2)
     await check_forms(gw1)
 
 
@@ -68,18 +68,18 @@ async def check_holding(gw1: MqttAddress, gw2: MqttAddress) -> None:
         await end(peer)
 
 
-async def check_lasting_sessions(gw1: MqttAddress, gw2: MqttAddress) -> None:
+async def check_persistent_sessions(gw1: MqttAddress, gw2: MqttAddress) -> None:
     """A session keeps its claim while offline and when it moves to another gateway."""
-    away = await Peer.connect(gw1, V5, "lasting", properties=LASTING)
+    away = await Peer.connect(gw1, V5, "persistent", properties=PERSISTENT)
     assert await subscribe(away, "$exclusive/l") == (1,)
     await end(away)
     other = await Peer.connect(gw1)
     assert await subscribe(other, "$exclusive/l") == (TAKEN,)
-    back = await Peer.connect(gw2, V5, "lasting", clean_start=False, properties=LASTING)
+    back = await Peer.connect(gw2, V5, "persistent", clean_start=False, properties=PERSISTENT)
     assert await subscribe(other, "$exclusive/l") == (TAKEN,)
     assert await subscribe(back, "$exclusive/l") == (1,)
     await end(back)
-    new = await Peer.connect(gw2, V5, "lasting", clean_start=True)  # the claim ends with the session
+    new = await Peer.connect(gw2, V5, "persistent", clean_start=True)  # the claim ends with the session
     assert await subscribe(other, "$exclusive/l") == (1,)
     for peer in (new, other):
         await end(peer)

@@ -23,7 +23,7 @@ from tests.nodes import Cluster, Starting
 
 pytestmark = pytest.mark.live
 
-LASTING = Properties(session_expiry_interval=600)
+PERSISTENT = Properties(session_expiry_interval=600)
 
 
 def hold_back(gateway: Gateway, topic: str) -> list[Callable[[], None]]:
@@ -68,12 +68,12 @@ async def test_qos_0_right_after_connack_is_routed_to_the_new_gateway(
     """Whether the session persists or ends with this connection."""
     _, gw2 = await start("gw2")
     gateway, gw1 = await start("gw1")
-    away = await Peer.connect(gw2, V5, "c", properties=LASTING)
+    away = await Peer.connect(gw2, V5, "c", properties=PERSISTENT)
     await away.subscribe("a/b", qos=0)
     away.client.drop()
     await asyncio.wait([away.client.ended])
     held = hold_back(gateway, cluster.topics.subscriptions)
-    properties = LASTING if kind == DEVICE_KIND else Properties()
+    properties = PERSISTENT if kind == DEVICE_KIND else Properties()
     coming = asyncio.ensure_future(Peer.connect(gw1, V5, "c", clean_start=False, properties=properties))
     await eventually(lambda: bool(held), "gw1 writes that the client is there")
     [back] = gateway.edge.connections
@@ -96,7 +96,7 @@ async def test_a_gateway_rewrites_a_stale_location_of_its_client(
     if role == "edge":
         await start("gw2")
     _, gw1 = await start("gw1", role=role)
-    peer = await Peer.connect(gw1, V5, "c", properties=LASTING)
+    peer = await Peer.connect(gw1, V5, "c", properties=PERSISTENT)
     await peer.subscribe("t", qos=0)
     log = SubscriptionLog(cluster)
     here, count = log.look("c", "t")

@@ -19,7 +19,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications import feed as feeds
 from edge.gateway.delivery.applications import reporting
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
-from edge.gateway.delivery.applications.reporting import Reporting
+from edge.gateway.delivery.applications.reporting import ProgressReporter
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import Subscription
@@ -62,7 +62,7 @@ class Setting:
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
         connection = cast(Connection, self.client)
-        self.reporting = Reporting(self._tell)
+        self.reporting = ProgressReporter(self._tell)
         self.feed = ApplicationFeed(
             Sender(connection, "app", self.counters, self.client.find, resumption), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
@@ -176,7 +176,7 @@ async def test_resent_messages_have_dup_set() -> None:
 
 
 async def test_a_sent_message_is_completed_after_unsubscribing() -> None:
-    """M49: a delivery that has started is completed [MQTT-3.10.4-3]."""
+    """A delivery that has started is completed [MQTT-3.10.4-3]."""
     here = Setting(sent=(1,))
     here.client.subscriptions = {}
     here.take(0, 1, 2)
@@ -206,7 +206,7 @@ async def test_duplicates_markers_and_poison_records_are_skipped() -> None:
     assert (here.counters.repeated_records, here.counters.poison_records) == (2, 1)
 
 
-async def test_overlapping_filters_give_one_copy_and_a_share_group_another() -> None:  # M14, M15
+async def test_overlapping_filters_give_one_copy_and_a_share_group_another() -> None:
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(1, subscription_id=1),

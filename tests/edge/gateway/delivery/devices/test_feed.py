@@ -132,7 +132,7 @@ async def test_qos_2_is_recorded_before_pubrel_and_completed_at_pubcomp() -> Non
     assert here.log.done == [3]
 
 
-async def test_received_messages_resume_with_pubrel_first() -> None:  # M32 (c)
+async def test_received_messages_resume_with_pubrel_first() -> None:
     here = Setting(receive_maximum=1)
     here.load([message(5)], {3})
     assert here.client.packets() == [PubRel(packet_id(3))]
@@ -141,7 +141,7 @@ async def test_received_messages_resume_with_pubrel_first() -> None:  # M32 (c)
     assert [payload for _, payload, _ in here.publishes()] == [b"5"]
 
 
-async def test_resent_messages_have_dup_set_and_do_not_expire() -> None:  # M21, M32
+async def test_resent_messages_have_dup_set_and_do_not_expire() -> None:
     expired = MessageProperties(message_expiry=1, published_at_ms=int(time.time() * 1000) - 5_000)
     here = Setting()
     stored = [message(1, properties=expired), message(2), message(3, properties=expired)]
@@ -185,7 +185,7 @@ async def test_messages_not_for_the_client_are_completed_unsent(
 async def test_a_sent_message_is_completed_after_unsubscribing(
     subscription: Subscription | None, publisher: str
 ) -> None:
-    """M49: a started delivery is completed [MQTT-3.10.4-3]; a possibly sent one does not count as started."""
+    """A started delivery is completed [MQTT-3.10.4-3]; a possibly sent one does not count as started."""
     stored = [message(1, qos=2, publisher=publisher), message(2, publisher=publisher)]
     here = Setting()
     here.client.subscriptions = {"a": subscription} if subscription else {}
@@ -198,14 +198,14 @@ async def test_a_sent_message_is_completed_after_unsubscribing(
     assert guessing.publishes() == []
 
 
-async def test_messages_older_than_the_subscription_are_skipped() -> None:  # M26
+async def test_messages_older_than_the_subscription_are_skipped() -> None:
     here = Setting()
     here.client.subscriptions = {"a": Subscription(1, floors=(7,))}
     here.load([message(6), message(7), message(8)])
     assert [payload for _, payload, _ in here.publishes()] == [b"8"]
 
 
-async def test_overlapping_filters_give_one_copy() -> None:  # M14, M15
+async def test_overlapping_filters_give_one_copy() -> None:
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(1, subscription_id=1),
@@ -230,7 +230,7 @@ async def test_a_record_of_an_ended_filter_serves_the_remaining_filters() -> Non
     assert here.publishes() == [(packet_id(1), b"1", False)]
 
 
-async def test_no_local_excludes_only_its_own_filter() -> None:  # M53
+async def test_no_local_excludes_only_its_own_filter() -> None:
     here = Setting()
     here.client.subscriptions = {
         "a": Subscription(2, no_local=True),

@@ -22,7 +22,7 @@ from tests.live.peers import eventually
 async def test_junk_and_idle_sockets_do_not_block_clients(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
-    """M47: clients connect while 110 sockets never finish a handshake; those sockets are cleaned up."""
+    """Clients connect while 110 sockets never finish a handshake; those sockets are cleaned up."""
     junk = [b""] * 50 + [connect_packet("plain")] * 50 + [client_hello()] * 10
     brief = {"handshake_timeout": 1.0, "connect_timeout": 1.0}
     async with open_listeners(**settings, **brief) as (doorman, listeners):

@@ -17,7 +17,7 @@ from tests.edge.gateway.listeners.guarded.tls_clients import V5, client_context,
 PACKETS = connect_packet("c") + write_packet(Publish("t", b""), V5)
 
 
-async def is_turned_away(address: tuple[str, int], *sent: bytes) -> bool:
+async def is_rejected(address: tuple[str, int], *sent: bytes) -> bool:
     """Whether a connection is closed without a response."""
     reader, writer = await connected(address)
     try:
@@ -38,7 +38,7 @@ async def test_an_address_above_its_connection_rate_is_rejected() -> None:
             writer.write(PACKETS)
             await within(doorman.published.get())
         for _ in range(3):
-            assert await is_turned_away(listeners.tcp)
+            assert await is_rejected(listeners.tcp)
         assert (doorman.counters.connections_over_rate, doorman.counters.connections) == (3, 2)
         for writer in writers:
             writer.close()
@@ -50,7 +50,7 @@ async def test_behind_a_proxy_the_rate_applies_to_the_clients_address() -> None:
         _, writer = await connected(listeners.tcp)
         writer.write(LINE + PACKETS)
         await within(doorman.published.get())
-        assert await is_turned_away(listeners.tcp, LINE)
+        assert await is_rejected(listeners.tcp, LINE)
         _, other = await connected(listeners.tcp)
         other.write(LINE.replace(b"192.0.2.7", b"192.0.2.8") + PACKETS)
         await within(doorman.published.get())

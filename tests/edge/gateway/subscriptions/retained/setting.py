@@ -48,18 +48,20 @@ class Setting:
         self.coordinator.retain(*arguments, **options)
 
     def subscribe(self, *filters, handling=0, qos=1, **options):
-        turn = self.delivery.begin(self.client)
+        pending = self.delivery.begin(self.client)
         for position, filter in enumerate(filters):
             wanted = packets.Subscription(filter, qos, retain_handling=handling)
-            self.delivery.wish(turn, position, wanted, is_new=not self.local.holds(self.client, filter))
+            self.delivery.add_filter(
+                pending, position, wanted, is_new=not self.local.holds(self.client, filter)
+            )
             self.local.add(self.client, filter, Subscription(qos, **options))
-        self.delivery.asked(turn)
-        return turn
+        self.delivery.asked(pending)
+        return pending
 
-    def durable(self, turn, name="it", *reasons):
-        for wish in turn.wishes:
-            self.delivery.placed(wish, Result(None, 0, SUBSCRIBED_AT))
-        self.delivery.durable(turn, reasons or [1] * 250, lambda: self.acknowledged.append(name))
+    def durable(self, pending, name="it", *reasons):
+        for lookup in pending.lookups:
+            self.delivery.placed(lookup, Result(None, 0, SUBSCRIBED_AT))
+        self.delivery.durable(pending, reasons or [1] * 250, lambda: self.acknowledged.append(name))
 
     def unsubscribe(self, filter):
         self.local.remove(self.client, filter)

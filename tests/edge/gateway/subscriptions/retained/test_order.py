@@ -30,7 +30,7 @@ class Walk:
         self.came: list[tuple[str, int]] = []
         self.waiting: list[int] = []
         self.is_subscribed = False
-        self.owed_from = 0
+        self.queued_from = 0
 
     def publish(self) -> None:
         self.published.append(self.chance.random() < 0.7)
@@ -60,7 +60,7 @@ class Walk:
         kind = Kind.AGAIN if self.is_subscribed else Kind.NEW
         if not self.is_subscribed:
             self.came.clear()
-            self.owed_from = len(self.published)
+            self.queued_from = len(self.published)
         self.is_subscribed = True
         since = self.order.now()
         for _ in range(self.chance.randint(0, 2)):  # live messages come before the retained ones are read
@@ -91,10 +91,10 @@ class Walk:
                 assert not any(self.published[other] for other in newer), self.came
                 assert all(other > place for kind, other in after if kind == "live"), self.came
         if self.is_subscribed:
-            owed = range(
-                self.owed_from, self.routed
+            queued = range(
+                self.queued_from, self.routed
             )  # what was published since, whether it was retained or not
-            assert set(owed) <= set(live)
+            assert set(queued) <= set(live)
 
 
 @given(
@@ -118,7 +118,7 @@ def test_offsets_ascend_and_no_live_message_is_lost(steps: list[str], chance: ra
     assert not walk.order._asking
 
 
-def test_a_resubscribe_copy_follows_its_live_message() -> None:  # M17
+def test_a_resubscribe_copy_follows_its_live_message() -> None:
     here = order()
     since = here.now()
     assert here.decide(Kind.AGAIN, "c", since, FILTER, TOPIC, 0, 5) is Decision.WAIT

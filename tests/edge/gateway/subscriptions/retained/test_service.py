@@ -25,11 +25,11 @@ async def test_the_suback_waits_for_the_barrier(here):
 
 
 async def test_the_barrier_overlaps_with_the_subscription_write(here):
-    turn = here.subscribe("t")
+    pending = here.subscribe("t")
     await here.run()
     here.retain("t", 5)
     assert here.acknowledged == []
-    here.durable(turn)
+    here.durable(pending)
     await settle()
     assert (here.acknowledged, here.client.taken()) == (["it"], [5])
 
@@ -79,9 +79,9 @@ async def test_many_filters_take_one_query():
 
 async def test_a_publish_from_before_the_subscription_does_not_replace_the_copy(here):
     here.retain("t", 5)
-    turn = here.subscribe("t", floors=(5,))
+    pending = here.subscribe("t", floors=(5,))
     here.order.admit(0, 5, "t", "t", True, {})
-    here.durable(turn)
+    here.durable(pending)
     await here.run()
     assert here.client.taken() == [5]
 

@@ -33,7 +33,7 @@ class Stage:
     """Kills the client's current gateway. If None, the client drops its connection instead."""
 
 
-class Milestones:
+class PublishCounter:
     """An awaitable count of published messages."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class Milestones:
             await future
 
 
-class Traveller:
+class RoamingClient:
     """The roaming client: a DEVICE, unless the gateways classify its id as an APPLICATION."""
 
     def __init__(self, name: str, filter: str, qos: int, on_message: OnMessage) -> None:
@@ -78,7 +78,7 @@ class Traveller:
         await self.client.subscribe(self._subscription)
 
     async def travel(
-        self, stages: Sequence[Stage], milestones: Milestones, report: Callable[[str], None]
+        self, stages: Sequence[Stage], milestones: PublishCounter, report: Callable[[str], None]
     ) -> None:
         """Run each stage when its publish count is reached."""
         for stage in stages:

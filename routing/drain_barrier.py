@@ -69,7 +69,7 @@ class _MarkerTimeoutError(Exception):
 
 
 @dataclass
-class Passage:
+class DrainBarrier:
     """Sends markers and waits for their answers."""
 
     bootstrap: Kafka

@@ -19,7 +19,7 @@ WAITING, RESTARTING, FAILED, STOPPED = "waiting_for_kafka", "restarting", "faile
 
 
 @dataclass
-class Chronicle:
+class RouterStats:
     """One run of the router."""
 
     state: str = STARTING

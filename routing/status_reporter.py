@@ -29,7 +29,7 @@ _DELIVERY_SECONDS = 10.0
 _log = logging.getLogger(__name__)
 
 
-class Telling:
+class RouterReporter:
     """The router's status reporter."""
 
     def __init__(
@@ -98,24 +98,24 @@ def describe(
     name = router_id or f"{socket.gethostname()}-{os.getpid()}"
 
     def state() -> RouterState:
-        plan, chronicle = supervisor.plan, supervisor.chronicle
-        routed = plan.generation.offsets if not chronicle.routed else chronicle.routed
+        plan, stats = supervisor.plan, supervisor.stats
+        routed = plan.generation.offsets if not stats.routed else stats.routed
         return RouterState(
             at_ms=epoch_ms(),
             interval_s=INTERVAL_SECONDS,
             boot=boot,
             started_at_ms=started_at_ms,
-            state=chronicle.state,
+            state=stats.state,
             version=installed,
             trigger=trigger,
             rollover_seconds=supervisor.rollover_seconds,
             generation=plan.generation.number,
-            generation_started_at_ms=chronicle.generation_started_at_ms,
-            rollovers=chronicle.rollovers,
-            postponed_rollovers=chronicle.postponed_rollovers,
-            last_rollover_ms=chronicle.last_rollover_ms,
-            restarts=chronicle.restarts,
-            last_failure=chronicle.last_failure,
+            generation_started_at_ms=stats.generation_started_at_ms,
+            rollovers=stats.rollovers,
+            postponed_rollovers=stats.postponed_rollovers,
+            last_rollover_ms=stats.last_rollover_ms,
+            restarts=stats.restarts,
+            last_failure=stats.last_failure,
             quarantine=tuple(sorted(plan.quarantine)),
             missing=tuple(sorted(plan.missing)),
             shapes=len(plan.shapes),
@@ -123,8 +123,8 @@ def describe(
             failing=state_record.failing_checks(health.failing()),
             router_id=name,
             has_stable_id=bool(router_id),
-            is_active=chronicle.is_active,
-            takeovers=chronicle.takeovers,
+            is_active=stats.is_active,
+            takeovers=stats.takeovers,
         )
 
     return state

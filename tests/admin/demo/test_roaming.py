@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 
-from admin.demo.traveller import Milestones
+from admin.demo.roaming import PublishCounter
 
 
 async def test_milestones() -> None:
-    milestones = Milestones()
+    milestones = PublishCounter()
     waiting = [asyncio.ensure_future(milestones.reached(number)) for number in (10, 20)]
     await asyncio.sleep(0)
     milestones.update(9)

@@ -9,12 +9,12 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.topics import Shape
-from routing.chronicle import RESTARTING, ROLLING_OVER, RUNNING, STARTING, Chronicle
 from routing.errors import CheckpointError
 from routing.generations import Generation
 from routing.planning import QueryPlan
+from routing.router_stats import RESTARTING, ROLLING_OVER, RUNNING, STARTING, RouterStats
+from routing.status_reporter import describe
 from routing.supervision import Supervisor
-from routing.telling import describe
 from telemetry.health import Health
 from tests.routing.fake_cluster import FakeCluster
 
@@ -27,39 +27,39 @@ def supervisor(folder: Path) -> Supervisor:
 
 
 def test_rollovers_and_failures() -> None:
-    chronicle = Chronicle()
-    assert str(chronicle.state) == STARTING
-    chronicle.query_started()
-    assert chronicle.generation_started_at_ms > 0
-    chronicle.enter(RUNNING)
-    chronicle.rollover_began()
-    states = [chronicle.state]
-    chronicle.rollover_ended(None)
+    stats = RouterStats()
+    assert str(stats.state) == STARTING
+    stats.query_started()
+    assert stats.generation_started_at_ms > 0
+    stats.enter(RUNNING)
+    stats.rollover_began()
+    states = [stats.state]
+    stats.rollover_ended(None)
     assert states == [ROLLING_OVER]
-    took = [chronicle.last_rollover_ms]
-    assert (chronicle.state, chronicle.postponed_rollovers, chronicle.rollovers) == (RUNNING, 1, 0)
-    chronicle.rollover_began()
-    chronicle.rollover_ended({0: 5, 1: 6})
-    assert (chronicle.rollovers, chronicle.routed) == (1, {0: 5, 1: 6})
-    took.append(chronicle.last_rollover_ms)
+    took = [stats.last_rollover_ms]
+    assert (stats.state, stats.postponed_rollovers, stats.rollovers) == (RUNNING, 1, 0)
+    stats.rollover_began()
+    stats.rollover_ended({0: 5, 1: 6})
+    assert (stats.rollovers, stats.routed) == (1, {0: 5, 1: 6})
+    took.append(stats.last_rollover_ms)
     assert [ms is None for ms in took] == [True, False]
-    chronicle.query_ended("it broke")
-    assert (chronicle.state, chronicle.restarts, chronicle.last_failure) == (RESTARTING, 1, "it broke")
-    assert chronicle.changed.is_set()
+    stats.query_ended("it broke")
+    assert (stats.state, stats.restarts, stats.last_failure) == (RESTARTING, 1, "it broke")
+    assert stats.changed.is_set()
 
 
 def test_spark_progress_updates_routed_offsets() -> None:
-    chronicle = Chronicle()
+    stats = RouterStats()
     for nothing in (
         None,
         SimpleNamespace(sources=[]),
         SimpleNamespace(sources=[SimpleNamespace(endOffset=None)]),
     ):
-        chronicle.progressed(nothing, "tbmq.msg.all")
-    assert chronicle.routed == {}
+        stats.progressed(nothing, "tbmq.msg.all")
+    assert stats.routed == {}
     ends = SimpleNamespace(endOffset='{"tbmq.msg.all":{"1":7,"0":5}}')
-    chronicle.progressed(SimpleNamespace(sources=[ends]), "tbmq.msg.all")
-    assert chronicle.routed == {0: 5, 1: 7}
+    stats.progressed(SimpleNamespace(sources=[ends]), "tbmq.msg.all")
+    assert stats.routed == {0: 5, 1: 7}
 
 
 def test_the_state_record_describes_the_router(tmp_path: Path) -> None:
@@ -74,7 +74,7 @@ def test_the_state_record_describes_the_router(tmp_path: Path) -> None:
     assert (state.state, state.trigger, state.rollover_seconds) == ("starting", "realtime", 60.0)
     assert (state.generation, state.shapes, state.quarantine, state.missing) == (4, 1, ("a", "b"), ("a",))
     assert state.routed == (9, 8)
-    router.chronicle.routed = {0: 10, 1: 11}
+    router.stats.routed = {0: 10, 1: 11}
     assert describe(router, "realtime", Health())().routed == (10, 11)
 
 
