@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -171,10 +172,14 @@ async def test_an_abandoned_connect_does_not_block_the_client_id(
         impatient = asyncio.create_task(join(two[number % 2], name, 60))
         await asyncio.sleep(0.002 * number)  # the CONNECT is in flight
         impatient.cancel()
-        with pytest.raises((asyncio.CancelledError, ConnectionLostError)):
+        with suppress(asyncio.CancelledError, ConnectionLostError):
             await impatient
-    client = await join(two[0], name, 60)
-    await client.ping()
+    for _ in range(10):
+        # An abandoned CONNECT that is still in flight can take the session over, but each only once.
+        with suppress(ConnectionLostError):
+            await (await join(two[0], name, 60)).ping()
+            return
+    pytest.fail("every new connection was closed")
 
 
 async def test_an_earlier_incarnation_does_not_block_the_client_id(
