@@ -75,9 +75,11 @@ def measure_reconnect(environment: Environment) -> Result:
             cores = sum(meter.seconds().values()) / (_IDLE_SECONDS * environment.scale)
             kib = (sum(map(resident_bytes, gateways.values())) - before) / total / 1024
             environment.tell("killing a gateway")
+            meter = CpuMeter({name: stack.pid(name) for name in stack.supervisor.names})
             killed_at = time.monotonic()
             stack.supervisor.signal(stack.mqtt[0].node, signal.SIGKILL)
             fleets.wait_until(fleets.loads[0].connected_file(2).exists)
+            cpu = meter.seconds()
     found = [result.result() for result in fleets.results]
     outages = [at - killed_at for at in found[0]["reconnected_at"]]
     failed = f"{sum(one['failed_attempts'] for one in found):,} attempts failed in the whole run"
@@ -87,11 +89,12 @@ def measure_reconnect(environment: Environment) -> Result:
         Figure("connects", fleets.connect_rate(), "clients/s", None, {_PEER: peer_rate}, alone),
         Figure("memory per connection, all gateways", kib, "KiB", None, {_PEER: peer_kib}),
         Figure("idle CPU, all gateways", cores, "cores"),
-        Figure(f"kill -9 until {each:,} clients reconnect, p50", percentile(outages, 50), "s"),
+        Figure(f"kill -9 until the first of {each:,} clients reconnects", min(outages), "s"),
+        Figure("the same, p50", percentile(outages, 50), "s"),
         Figure("the same, the last client", max(outages), "s", note=failed),
         Figure("other disconnects", sum(one["disconnects"] for one in found) - each, "", at_most(0)),
     ]
-    result.details = {"first reconnect": min(outages), "failed": [one["failed_attempts"] for one in found]}
+    result.details = {"CPU seconds until all had reconnected": cpu}
     return result
 
 

@@ -24,15 +24,12 @@ def has_header(headers: Column, name: str) -> Column:
 
 def header_text(headers: Column, name: str) -> Column:
     """A header as text; one without a value is empty."""
-    return F.when(has_header(headers, name), _text(header_value(headers, name)))
+    return F.when(has_header(headers, name), as_text(header_value(headers, name)))
 
 
 def header_number(headers: Column, name: str, highest: int) -> Column:
     """A header as a number from 0 to `highest`, a bigint."""
-    text = header_text(headers, name)
-    # Twenty digits, which the contract allows, are more than a bigint holds.
-    number = F.when(text.rlike("^[0-9]{1,20}\\z"), text.cast("decimal(20,0)"))
-    return F.when(number <= highest, number.cast("bigint"))
+    return as_number(header_text(headers, name), highest)
 
 
 def header_or(headers: Column, name: str, value: Column, default: object) -> Column:
@@ -47,11 +44,19 @@ def user_properties(headers: Column) -> Column:
     return F.transform(
         named,
         lambda one: F.struct(
-            F.substring(one["key"], start, 1 << 30).alias("name"), _text(one["value"]).alias("value")
+            F.substring(one["key"], start, 1 << 30).alias("name"), as_text(one["value"]).alias("value")
         ),
     )
 
 
-def _text(value: Column) -> Column:
+def as_number(text: Column, highest: int) -> Column:
+    """Decimal digits as a number from 0 to `highest`, a bigint; otherwise null."""
+    # Twenty digits, which the contract allows, are more than a bigint holds.
+    number = F.when(text.rlike("^[0-9]{1,20}\\z"), text.cast("decimal(20,0)"))
+    return F.when(number <= highest, number.cast("bigint"))
+
+
+def as_text(value: Column) -> Column:
+    """A header's value as text: empty for null, and null unless it is UTF-8."""
     text = F.coalesce(value, F.lit(b"")).cast("string")
     return F.when(F.is_valid_utf8(text), text)

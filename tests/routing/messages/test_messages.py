@@ -101,6 +101,23 @@ def test_read_messages(spark: SparkSession) -> None:
     assert_df_equality(found, expected, ignore_row_order=True, ignore_nullable=True)
 
 
+def test_headers_read_by_position_match_those_found_by_name(spark: SparkSession) -> None:
+    usual = encode_headers(PublishRecord("t", b"", "c1", "gw1", 1, True, 4))
+    values = (b"0", b"1", b"2", b"3", b"5", b"6", b"02", b"-1", b" 1", b"", b"\xff", None)
+    layouts = [
+        [*usual[:place], (name, value), *usual[place + 1 :]]
+        for place in range(len(usual))
+        for name in (usual[place][0], "content-type")
+        for value in values
+    ]
+
+    def decoded(extra: list[tuple[str, bytes]]) -> DataFrame:
+        rows = [(b"t", b"v", [*headers, *extra], 1, offset, AT) for offset, headers in enumerate(layouts)]
+        return read_messages(spark.createDataFrame(rows, records(spark).schema))
+
+    assert_df_equality(decoded([]), decoded([("unknown", b"")]))
+
+
 def test_without_probes(spark: SparkSession) -> None:
     given = records(spark)
     kept = without_probes(given)

@@ -52,7 +52,7 @@ class PlayedClient:
 
 
 class NothingRetained:
-    lookup = asked = ended = left = staticmethod(lambda *_, **__: None)
+    add_filter = asked = ended = left = staticmethod(lambda *_, **__: None)
 
     def begin(self, connection):
         return SimpleNamespace(connection=connection)
