@@ -65,9 +65,9 @@ columns = [
     F.col("payload").cast("string"),
     "qos",
     "client_id",
-    "published_at",
+    "timestamp",
 ]
-mqtt.read_messages(records).select(*columns).orderBy("published_at").show(truncate=False)
+mqtt.read_messages(records).select(*columns).orderBy("timestamp").show(truncate=False)
 
 # %% [markdown]
 # ## Who received them, and why

@@ -6,9 +6,10 @@ import signal
 import pytest
 from confluent_kafka.admin import AclOperation
 
+import sluicemq.spark as mqtt
 from bench.certificates import write_certificates
 from bench.secured_kafka import ADMIN, USER
-from contracts.kafka_topics import KafkaTopic
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from kafkaio import KafkaConnection
 from kafkaio.acls import required_acls
 from kafkaio.clients import new_admin
@@ -129,6 +130,25 @@ def test_missing_acls_are_named(secured_cluster, unique):
         f"Read on topic {foreign}, Write on topic {readable}, Read on group {foreign}, "
         f"Write on transactional ids that begin with {foreign}."
     ) in str(raised.value)
+
+
+def test_the_spark_api_works_with_the_documented_acls(secured_cluster, spark, unique, tmp_path):
+    topics = KafkaTopics(unique("api"))
+    connection = secured_cluster.restricted(topics.prefix)
+    create_topics(connection, [KafkaTopic(name, 1) for name in (topics.publishes, topics.inbox)], 3)
+    cluster = {"kafka_config": connection.config_file, "topic_prefix": topics.prefix}
+    options = spark_options(connection) | {"topic": topics.publishes, "subscribe": topics.inbox}
+    spark.sql("select 'city/oslo' as key, '-3' as value").write.format("kafka").options(**options).save()
+
+    def renamed(messages, prefix):
+        return messages.selectExpr(f"'{prefix}/' || city AS topic", "payload")
+
+    mqtt.write(renamed(mqtt.read(spark, "city/+city", **cluster), "batch"), **cluster)
+    stream = renamed(mqtt.read_stream(spark, "city/+city", start="earliest", **cluster), "stream")
+    once = {"availableNow": True}
+    mqtt.write_stream(stream, checkpoint=str(tmp_path), trigger=once, **cluster).awaitTermination()
+    inbox = spark.read.format("kafka").options(**options).load().collect()
+    assert [(row.key, row.value) for row in inbox] == [(b"batch/oslo", b"-3"), (b"stream/oslo", b"-3")]
 
 
 def test_a_frozen_bootstrap_server_is_skipped(secured_cluster):
