@@ -94,7 +94,10 @@ def measure_reconnect(environment: Environment) -> Result:
         Figure("the same, the last client", max(outages), "s", note=failed),
         Figure("other disconnects", sum(one["disconnects"] for one in found) - each, "", at_most(0)),
     ]
-    result.details = {"CPU seconds until all had reconnected": cpu}
+    result.details = {
+        "CPU seconds until all had reconnected": cpu,
+        "CPU seconds of the generators; the first reconnects": [one["cpu"] for one in found],
+    }
     return result
 
 

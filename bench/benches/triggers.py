@@ -7,7 +7,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -137,7 +137,8 @@ def _job(kafka: str, table: Table, trigger: str, place: Path) -> Iterator[subpro
     finally:
         if process.poll() is None:
             for pid in reversed(tree(process.pid)):
-                os.kill(pid, signal.SIGKILL)
+                with suppress(ProcessLookupError):  # the job may be exiting by itself
+                    os.kill(pid, signal.SIGKILL)
         process.wait()
 
 

@@ -12,8 +12,7 @@ from bench.load.client import RawClient
 from bench.load.process import Measured, main
 from bench.processes import CpuMeter, resident_bytes
 
-_SOURCES = 4
-"""Loopback addresses to connect from: one has some 28,000 ports, of which earlier runs may still hold many."""
+_SOURCES = 250
 
 
 @dataclass(frozen=True)
@@ -44,7 +43,7 @@ async def measure(load: ConnectionsLoad) -> Measured:
     async def connect() -> None:
         loop = asyncio.get_running_loop()
         for number in numbers:
-            source = (f"127.0.0.{1 + number % _SOURCES}", 0)
+            source = source_address(number)
             _, client = await loop.create_connection(RawClient, load.host, load.port, local_addr=source)
             await client.connected(f"idle-{os.getpid()}-{number}", clean=not load.is_persistent)
             clients.append(client)
@@ -59,6 +58,11 @@ async def measure(load: ConnectionsLoad) -> Measured:
         client.close()
     await asyncio.sleep(1.0)
     return {"connections": len(clients), "seconds": elapsed, "bytes": after - before, "cpu": cpu}
+
+
+def source_address(number: int) -> tuple[str, int]:
+    """One of many loopback addresses. Linux searches linearly for a free port once half of an address's are in use."""
+    return f"127.0.0.{1 + number % _SOURCES}", 0
 
 
 def allow_files(wanted: int) -> None:

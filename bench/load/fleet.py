@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench.load.client import RawClient
-from bench.load.connections import allow_files
+from bench.load.connections import allow_files, source_address
 from bench.load.process import Measured, main
 
 
@@ -62,7 +62,7 @@ class _Fleet:
         load = self._load
         port, times = load.port, self.connected_at
         while True:
-            device = await self._connect(port, f"idle-{load.port}-{number}")
+            device = await self._connect(port, number)
             times.append(time.monotonic())
             self._online += 1
             if self._online == load.clients:
@@ -77,18 +77,19 @@ class _Fleet:
             ports = load.fallback_ports or [load.port]
             port, times = ports[number % len(ports)], self.reconnected_at
 
-    async def _connect(self, port: int, client_id: str) -> _Device:
-        loop = asyncio.get_running_loop()
+    async def _connect(self, port: int, number: int) -> _Device:
+        loop, load, source = asyncio.get_running_loop(), self._load, source_address(number)
         while True:
-            device = _Device()
+            device: _Device | None = None
             try:
                 async with self._slots:
-                    await loop.create_connection(lambda: device, self._load.host, port)  # noqa: B023 - awaited here
-                    await device.connected(client_id)
+                    _, device = await loop.create_connection(_Device, load.host, port, local_addr=source)
+                    await device.connected(f"idle-{load.port}-{number}")
             except OSError:  # refused, closed or timed out
-                device.close()
+                if device is not None:
+                    device.close()
                 self.failed_attempts += 1
-                await asyncio.sleep(self._load.retry_seconds)
+                await asyncio.sleep(load.retry_seconds)
             else:
                 return device
 
@@ -110,6 +111,7 @@ async def measure(load: FleetLoad) -> Measured:
         "reconnected_at": fleet.reconnected_at,
         "failed_attempts": fleet.failed_attempts,
         "disconnects": fleet.disconnects,
+        "cpu": time.process_time(),
     }
 
 
