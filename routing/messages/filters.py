@@ -38,9 +38,14 @@ class NamedFilter:
         """Whether a topic matches, as in `contracts.topics.matches`."""
         levels = self.filter.split("/")
         if "+" in levels:
-            tail = "(/|\\z)" if levels[-1] == "#" else "\\z"
-            parts = ("[^/]*" if level == "+" else _quoted(level) for level in levels if level != "#")
-            found = topic.rlike("\\A" + "/".join(parts) + tail)
+            # Byte searches, because a regular expression or a split first copies each topic.
+            fixed = [level for level in levels if level != "#"]
+            found = _head(topic, len(fixed) - 1) != topic
+            if levels[-1] != "#":
+                found &= _head(topic, len(fixed)) == topic
+            for number, level in enumerate(fixed):
+                if level != "+":
+                    found &= _level(topic, number) == level
         elif levels[-1] != "#":
             found = topic == self.filter
         else:
@@ -52,9 +57,14 @@ class NamedFilter:
         """What a named wildcard matches in a matching topic. For `#` it is empty at the parent level."""
         number = self.names[name]
         if self.filter.split("/")[number] == "+":
-            return F.split_part(topic, F.lit("/"), F.lit(number + 1))
+            return _level(topic, number)
         return F.regexp_extract(topic, f"(?s)\\A(?:[^/]*/){{{number}}}(.*)", 1)
 
 
-def _quoted(level: str) -> str:
-    return "".join(one if one.isascii() and one.isalnum() else f"\\x{{{ord(one):x}}}" for one in level)
+def _head(topic: Column, levels: int) -> Column:
+    """A topic's first levels, or all of it if it has no more."""
+    return F.substring_index(topic, "/", levels)
+
+
+def _level(topic: Column, number: int) -> Column:
+    return F.substring_index(_head(topic, number + 1), "/", -1)

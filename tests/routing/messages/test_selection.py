@@ -23,6 +23,7 @@ def test_filters_agree_with_the_reference_matcher(spark):
     topics = ["/".join(one) for depth in (1, 2, 3) for one in product(levels, repeat=depth) if one != ("",)]
     topics += ["aXb\\E\n😀", "ab", "a/a\n"]
     starts = [*([one] for one in [*levels, "+"]), *product([*levels, "+"], repeat=2)]
+    starts += [("a", "+", "a"), ("+", "", "+"), ("+", "+", "+")]
     filters = ["#", *filter(None, ("/".join([*start, *end]) for start in starts for end in ([], ["#"])))]
     conditions = F.array(*(NamedFilter.parse(one).matches(F.col("topic")) for one in filters))
     found = spark.createDataFrame([(one,) for one in topics], "topic string").select("topic", conditions)
