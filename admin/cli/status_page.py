@@ -29,6 +29,8 @@ _STYLES = {
     "standby": "green",
     "starting": "yellow",
 }
+_LABELS = {"living": "running", "silent": "unresponsive"}
+"""For the states whose names in the API are not the standard terms."""
 _BAD = "bold red"
 _MIN_CHART_WIDTH = 10
 _FULL_WIDTH = 76
@@ -89,7 +91,7 @@ class Page:
         )
         state = _state(router)
         generation = "" if router.generation is None else f", generation {router.generation}"
-        rolled = f"{router.rollovers} rollovers, {router.restarts} restarts"
+        rolled = f"{counted(router.rollovers, 'rollover')}, {counted(router.restarts, 'restart')}"
         table.add_row("router", Text.assemble(state, generation), rolled)
         for one in overview.routers if len(overview.routers) > 1 else ():
             table.add_row("", plain(one.router_id), Text("active", "green") if one.is_active else _state(one))
@@ -98,14 +100,14 @@ class Page:
         table.add_row("latency", f"p50 {p50}, p99 {p99}", f"{backlog} messages behind")
         for sink in overview.sinks:
             table.add_row(
-                "sink", Text.assemble(plain(sink.name), " ", _state(sink)), f"{sink.restarts} restarts"
+                "sink", Text.assemble(plain(sink.name), " ", _state(sink)), counted(sink.restarts, "restart")
             )
         return table
 
 
 def _state(component: Node | RouterDetails | RouterInstance | SinkSummary) -> Text:
     state = FAILING if component.failing and component.state in _STYLES else component.state
-    text = plain(state.replace("_", " "))
+    text = plain(_LABELS.get(state) or state.replace("_", " "))
     text.stylize(_STYLES.get(state, _BAD))
     return text
 

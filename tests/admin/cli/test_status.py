@@ -64,7 +64,7 @@ def test_a_healthy_cluster_fits_the_terminal_width(width: int) -> None:
         assert part in text, part
     assert max(map(len, lines)) <= width
     [row] = [line for line in lines if line.split()[:1] == ["gw1"]]
-    assert "living" in row
+    assert "running" in row
     assert "12.3 k" in row
     assert ("300 MiB" in row) is (width >= 80)
 
@@ -88,7 +88,7 @@ def test_roles_are_shown(width):
     lines = shown(played, width)
     text = " ".join(" ".join(lines).split())
     assert "2 gateways, 1 coordinator, 1 edge" in text
-    for part in ("healthy", "gw1 combined living 2", "edge1 edge living 2", "co1 coordinator living"):
+    for part in ("healthy", "gw1 combined running 2", "edge1 edge running 2", "co1 coordinator running"):
         assert part in text
     assert max(map(len, lines)) <= width
 
