@@ -49,7 +49,7 @@ def measure_stack(environment: Environment) -> Result:
     }
     total = sum(memory.values()) / 2**20
     result.figures = [
-        Figure("memory, idle (sum of PSS)", total, "MiB", at_most(2_048.0), peers),
+        Figure("memory, idle (sum of PSS)", total, "MiB", at_most(1.6 * 1_024), peers),
         Figure("CPU, idle", sum(cpu.values()), "% of a core", note=_largest(cpu)),
         Figure("READY on an empty folder", fresh, "s"),
         Figure("READY on existing data", existing, "s", at_most(25.0)),
