@@ -117,7 +117,7 @@ def _photograph(stack: Stack, folder: Path) -> None:
         raise RuntimeError("Chromium is not installed (Debian: apt-get install chromium)")
     url = stack.administration.url
     with running_chromium(program) as browser:
-        page = browser.new_page(viewport={"width": 1280, "height": 860}, reduced_motion="reduce")
+        page = browser.new_page(viewport={"width": 1280, "height": 900}, reduced_motion="reduce")
         page.set_default_timeout(PATIENCE_MS)
         log_in(page, url, "admin", _PASSWORD, "/trace?filter=weather/seattle/%23")
         page.get_by_role("button", name="Start").click()

@@ -99,7 +99,7 @@ class Prober:
     def _tick(self) -> None:
         self._timer = self._loop.call_later(self._interval, self._tick)
         self._skipped += 1
-        is_idle = self._view.completed and not len(self._routes) and not self._view.outstanding
+        is_idle = self._view.latencies and not len(self._routes) and not self._view.outstanding
         if is_idle and self._skipped < _IDLE:
             return
         self._skipped = 0

@@ -32,7 +32,10 @@ class RouterView:
         self._written: dict[int, int] = {}  # source partition -> offset of the newest probe there
         self._routed: dict[int, int] = {}  # source partition -> offset of the newest probe that was answered
         self.latencies: deque[float] = deque(maxlen=_LATENCIES)
-        """The round-trip times of completed probes in seconds, oldest first."""
+        """The round-trip times of completed probes in seconds, oldest first, without the wait for the first router."""
+        self.latency: float | None = None
+        """That of the last completed probe; None before the first."""
+        self._first_timed = 0  # the first probe that counts for `latencies`
         self.generation: int | None = None
         """The generation that last completed a probe."""
         self.completed = 0
@@ -44,11 +47,6 @@ class RouterView:
     def outstanding(self) -> int:
         """Probes sent, and not yet answered in full. It grows while the router is down."""
         return len(self._sent)
-
-    @property
-    def latency(self) -> float | None:
-        """That of the last completed probe; None before the first."""
-        return self.latencies[-1] if self.latencies else None
 
     @property
     def backlog(self) -> int | None:
@@ -97,7 +95,11 @@ class RouterView:
         parts.add((answer.source_partition, answer.table_partition))
         if len(parts) < len(self._sources) * len(self._tables):
             return False
-        self.latencies.append(at - self._sent[answer.sequence])
+        if not self.completed and len(self._sent) > 1:  # they have queued up while the router started
+            self._first_timed = max(self._sent) + 1
+        self.latency = at - self._sent[answer.sequence]
+        if answer.sequence >= self._first_timed:
+            self.latencies.append(self.latency)
         self.generation = answer.generation
         self.completed += 1
         for old in [sequence for sequence in self._sent if sequence <= answer.sequence]:

@@ -24,6 +24,16 @@ def test_a_version_counts_when_all_sources_have_answered() -> None:
     assert view.outstanding == 0
 
 
+def test_waiting_for_the_router_to_start_is_no_latency_but_a_later_outage_is() -> None:
+    view = RouterView(1, 1)
+    for sent_at, answered_at in (((1, 2, 3), 20), ((21,), 21.5), ((30, 31), 40)):
+        for sequence in sent_at:
+            view.sent(sequence, sequence)
+        for sequence in sent_at:
+            view.answered(answer(sequence, 0, 0, 5), answered_at)
+    assert list(view.latencies) == [0.5, 10, 9]
+
+
 def test_the_slowest_source_holds_the_version_back() -> None:
     view = RouterView(2, 1)
     for sequence, versions in ((1, (5, 5)), (2, (9, 5)), (3, (9, 9))):
