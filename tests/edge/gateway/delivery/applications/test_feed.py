@@ -296,7 +296,7 @@ async def test_the_backlog_is_paced_and_live_messages_follow_it(monkeypatch: Any
         paces.append(PlayedPace(rate, now))
         return paces[-1]
 
-    monkeypatch.setattr(feeds, "Pace", make)
+    monkeypatch.setattr(feeds, "BacklogRate", make)
     here = Setting(replay_end=3, bounds=Bounds(100, 10_000, 7))
     here.take(*range(6))
     assert here.sent() == []
