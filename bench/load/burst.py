@@ -36,7 +36,7 @@ async def measure(load: BurstLoad) -> Measured:
     each = load.messages // load.publishers
     topics = [f"bench/burst/{number}" for number in range(load.publishers)]
     name = f"burst-sub-{os.getpid()}"
-    subscriber = SubscriptionManager(topics[0], load.payload, each * load.publishers)
+    subscriber = BurstSubscriber(topics[0], load.payload, each * load.publishers)
     await subscriber.connect(load.host, load.subscribe_port, name)
     await subscriber.subscribe("bench/burst/+")
     publishers = []
@@ -66,7 +66,7 @@ async def measure(load: BurstLoad) -> Measured:
     }
 
 
-class SubscriptionManager(Inbox):
+class BurstSubscriber(Inbox):
     """An inbox whose client subscribes first."""
 
     _granted: asyncio.Future[None] | None = None

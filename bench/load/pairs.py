@@ -6,7 +6,7 @@ import asyncio
 import os
 from dataclasses import dataclass
 
-from bench.load.burst import SubscriptionManager
+from bench.load.burst import BurstSubscriber
 from bench.load.client import RawClient, forget_session, open_client, publish_bytes
 from bench.load.process import Measured, main
 
@@ -29,9 +29,9 @@ async def measure(load: PairsLoad) -> Measured:
     each = load.messages // PAIRS
     names = [f"pair-{os.getpid()}-{number}" for number in range(PAIRS)]
 
-    async def connect_pair(number: int, name: str) -> tuple[RawClient, SubscriptionManager]:
+    async def connect_pair(number: int, name: str) -> tuple[RawClient, BurstSubscriber]:
         here, there = (load.ports[(number + step) % len(load.ports)] for step in (0, 1))
-        subscriber = SubscriptionManager(name, load.payload, each)
+        subscriber = BurstSubscriber(name, load.payload, each)
         await subscriber.connect(load.host, there, name)
         await subscriber.subscribe(name)
         return await open_client(load.host, here, f"to-{name}"), subscriber

@@ -11,7 +11,7 @@ from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.auto_subscribe import subscriptions_for
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -43,7 +43,7 @@ class ConnectionEvents:
         access: Access | RetriedAccess | None,
         sessions: Clients,
         publishing: PublishPipeline,
-        subscribing: SubscriptionManager,
+        subscribing: NodeSubscriptions,
         delivery: DeliveryPipeline,
         clients: ClientEvents,
     ) -> None:

@@ -22,7 +22,7 @@ from edge.gateway.sessions.service import Sessions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.tracing.tracing import Tracing
 from telemetry.announcements import announce
 from telemetry.node.indicators import Indicators
@@ -64,7 +64,7 @@ class Edge:
 
         publishing = PublishPipeline(context, offsets, tracing, events, watchdog)
         retained = RetainedDelivery(link, local, counters, publishing.probes.request)
-        self.subscribing = SubscriptionManager(context, local, offsets, registry, events, watchdog, retained)
+        self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
         self.delivery = DeliveryPipeline(
             context,
             local,

@@ -13,7 +13,7 @@ from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.returning import ShareReturner
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
@@ -26,7 +26,7 @@ class PersistentSessions:
     def __init__(
         self,
         link: Link,
-        subscribing: SubscriptionManager,
+        subscribing: NodeSubscriptions,
         devices: Devices | None,
         applications: Applications,
         returning: ShareReturner,

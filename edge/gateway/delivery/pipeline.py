@@ -19,7 +19,7 @@ from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.order import LiveOrder
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.tracing.tracing import Tracing
 
 
@@ -34,7 +34,7 @@ class DeliveryPipeline:
         tracing: Tracing,
         registry: ConnectionRegistry,
         session_events: SessionEvents,
-        subscribing: SubscriptionManager,
+        subscribing: NodeSubscriptions,
         order: LiveOrder[Connection],
         probe_answered: Callable[[ProbeAnswer], None],
     ) -> None:

@@ -11,7 +11,7 @@ from contracts.session_event import ChangeWanted
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.subscriptions.packet_handler import Answer
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties
@@ -21,7 +21,7 @@ from edge.mqtt.states import State
 class Changes:
     """Executes the commands that session owners forward."""
 
-    def __init__(self, link: Link, registry: ConnectionRegistry, subscribing: SubscriptionManager) -> None:
+    def __init__(self, link: Link, registry: ConnectionRegistry, subscribing: NodeSubscriptions) -> None:
         self._link, self._registry, self._subscribing = link, registry, subscribing
 
     def apply(self, wanted: ChangeWanted) -> None:

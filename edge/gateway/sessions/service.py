@@ -12,7 +12,7 @@ from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.sessions.will_publishing import WillPublishing
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from telemetry.stall_watchdog import StallWatchdog
 
 _STOP_TIMEOUT = 5.0  # seconds for the connections' last writes to reach Kafka
@@ -28,7 +28,7 @@ class Sessions:
         events: SessionEvents,
         watchdog: StallWatchdog,
         publishing: PublishPipeline,
-        subscribing: SubscriptionManager,
+        subscribing: NodeSubscriptions,
         delivery: PersistentSessions,
     ) -> None:
         wills = WillPublishing(events.send, publishing.ingress.submit, watchdog.check)

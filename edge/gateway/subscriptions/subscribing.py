@@ -37,7 +37,7 @@ _Apply = Callable[[Iterable[str], PendingWrites], None]
 """Handles one batch of a connection's filters."""
 
 
-class SubscriptionManager:
+class NodeSubscriptions:
     """Keeps the local subscriptions and their records in Kafka consistent. Calls take effect in order."""
 
     def __init__(

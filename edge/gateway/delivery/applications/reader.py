@@ -23,7 +23,7 @@ _QUIET_AFTER = 10.0  # seconds since a topic was last added or resumed
 _DENIAL_INTERVAL = 60.0  # seconds between log lines about missing ACLs
 
 
-class RecordSink(Protocol):
+class RecordHandler(Protocol):
     """Receives a topic's records."""
 
     def take(self, record: Message) -> None:
@@ -35,7 +35,7 @@ class RecordSink(Protocol):
 
 @dataclass(slots=True)
 class _Entry:
-    taker: RecordSink
+    taker: RecordHandler
     next_offset: int
     version: int
     """Of the change that added the topic; earlier batches are not for this taker."""
@@ -63,7 +63,7 @@ class Reader:
     def __len__(self) -> int:
         return len(self._entries)
 
-    def begin(self, topic: str, offset: int, taker: RecordSink) -> None:
+    def begin(self, topic: str, offset: int, taker: RecordHandler) -> None:
         """Read a topic from an offset."""
         self._entries[topic] = _Entry(
             taker, offset, self._responsive().change(Change.ADD, TopicPartition(topic, 0, offset))
@@ -135,7 +135,7 @@ class Reader:
             return
         if any(error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED for error in batch.errors):
             self._log_denial()
-        takers: dict[int, RecordSink] = {}
+        takers: dict[int, RecordHandler] = {}
         for record in batch.records:
             entry = self._entries.get(record.topic() or "")
             if entry is not None and entry.version <= batch.version:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from edge.gateway.delivery.applications.reader import Reader, RecordSink
+from edge.gateway.delivery.applications.reader import Reader, RecordHandler
 from edge.gateway.link.tuning import consumer_settings
 from kafkaio.connection import KafkaConnection
 
@@ -32,7 +32,7 @@ class Readers:
     def __len__(self) -> int:
         return len(self._readers)
 
-    def begin(self, topic: str, offset: int, taker: RecordSink) -> None:
+    def begin(self, topic: str, offset: int, taker: RecordHandler) -> None:
         """Read a topic from an offset. A topic has one taker at a time."""
         reader = min(self._readers, key=len, default=None)
         if reader is None or len(reader) >= self._topics_per_reader:

@@ -120,7 +120,7 @@ class Setting:
         )
 
     def subscribe(self, client_id: str, filter: str, subscription: Subscription) -> None:
-        """As `SubscriptionManager` does it, floors included."""
+        """As `NodeSubscriptions` does it, floors included."""
         connection = cast(Connection, self.clients[client_id])
         held = self.local.holders(filter).get(connection)
         floors = self.marks.floors() if held is None else held.floors

@@ -1,4 +1,4 @@
-"""`SubscriptionManager` and the coordinator's real handlers, with fakes for clients, retained messages and Kafka."""
+"""`NodeSubscriptions` and the coordinator's real handlers, with fakes for clients, retained messages and Kafka."""
 
 import asyncio
 from types import SimpleNamespace
@@ -11,7 +11,7 @@ from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.states import State
@@ -149,7 +149,7 @@ class House:
         self.told, self.local, self.connections = [], LocalSubscriptions(), Connections()
         self.watchdog = SimpleNamespace(check=lambda: None)
         parts = self.local, DeduplicationOffsets(), self.connections, self, self.watchdog, NothingRetained()
-        self.subscribing = SubscriptionManager(edge_context(self.log, exclusive=exclusive), *parts)
+        self.subscribing = NodeSubscriptions(edge_context(self.log, exclusive=exclusive), *parts)
 
     def ask(self, client, *filters):
         """Send a SUBSCRIBE at QoS 1."""

@@ -14,7 +14,7 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
-from edge.gateway.subscriptions.subscribing import SubscriptionManager
+from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
@@ -66,7 +66,7 @@ class FakeGateway:
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list)
         parts = self.local, self.marks, Connections(), self, None, retained
-        self.subscribing = SubscriptionManager(edge_context(link, exclusive=True), *parts)
+        self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
 
     def prepare(self, _peer, query, answer):
         self.lookups.append(query.group)
