@@ -74,18 +74,17 @@ class Peer:
         """Wait for `count` messages and remove them from the inbox."""
         try:
             async with asyncio.timeout(seconds):
-                while len(self.inbox) < count:
-                    self._came.clear()
-                    await self._came.wait()
+                await self.wait_for(count)
         except TimeoutError:
             raise AssertionError(f"{len(self.inbox)} of {count} messages came in {seconds:g} s") from None
         taken, self.inbox = self.inbox[:count], self.inbox[count:]
         return taken
 
-    async def came(self) -> None:
-        """Wait for the next message that comes; it stays in the inbox."""
-        self._came.clear()
-        await self._came.wait()
+    async def wait_for(self, count: int) -> None:
+        """Wait until the inbox holds at least `count` messages."""
+        while len(self.inbox) < count:
+            self._came.clear()
+            await self._came.wait()
 
     async def payloads(self, count: int = 1, seconds: float = PATIENCE) -> list[str]:
         """The payloads of the next `count` messages."""

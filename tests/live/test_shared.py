@@ -32,10 +32,12 @@ async def taken(members: list[Peer], count: int) -> list[list[str]]:
     """Wait for `count` messages in total, then remove and return each member's payloads."""
     async with asyncio.timeout(60):
         while sum(len(member.inbox) for member in members) < count:
-            await asyncio.wait(
-                [asyncio.ensure_future(member.came()) for member in members],
-                return_when=asyncio.FIRST_COMPLETED,
-            )
+            waits = [asyncio.create_task(member.wait_for(len(member.inbox) + 1)) for member in members]
+            try:
+                await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            finally:
+                for wait in waits:
+                    wait.cancel()
     return [
         [message.payload.decode() for message in await member.take(len(member.inbox))] for member in members
     ]

@@ -12,7 +12,7 @@ from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from tests.live.conftest import Connecting
-from tests.live.peers import Peer
+from tests.live.peers import Peer, within
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
@@ -89,7 +89,7 @@ async def test_in_flight_wills_are_published_once_after_a_gateway_kill(
         peer.client.drop()
         if number % 5 == 0:
             await asyncio.sleep(0)  # spreads them over several batches
-    await watcher.came()
+    await within(watcher.wait_for(1))
     restarts = stack.kill("gw2")
     came = await watcher.payloads(60)
     assert sorted(map(int, came)) == list(range(60))
