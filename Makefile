@@ -25,7 +25,7 @@ check: $(INSTALLED) ## Check formatting, lint, types, layers and security, as CI
 	$(BIN)/lint-imports
 	$(BIN)/bandit --ini setup.cfg --quiet --recursive
 	$(BIN)/python -m pip check
-	$(BIN)/python -m pytest --quiet tests/house
+	$(BIN)/python -m pytest --quiet tests/repository
 
 audit: $(INSTALLED) ## Check installed packages for known vulnerabilities (needs the network)
 	$(BIN)/pip-audit --local --skip-editable --progress-spinner off

@@ -22,21 +22,21 @@ from sinks.archive.records import RAW_COLUMNS
 from sinks.log import log_ends, stream_log
 
 
-def copy(spark: SparkSession, bootstrap: str, topic: str, place: Path) -> float:
+def copy(spark: SparkSession, bootstrap: str, topic: str, directory: Path) -> float:
     """Copy the raw records with Spark's file sink; returns seconds."""
     began_at = time.monotonic()
     starts = dict.fromkeys(log_ends(bootstrap, topic))
     records = stream_log(spark, bootstrap, topic, starts, OFFSETS_PER_BATCH).select(*RAW_COLUMNS)
-    writer = records.writeStream.format("parquet").option("checkpointLocation", str(place / "checkpoint"))
-    writer.trigger(availableNow=True).start(str(place / "copied")).awaitTermination()
+    writer = records.writeStream.format("parquet").option("checkpointLocation", str(directory / "checkpoint"))
+    writer.trigger(availableNow=True).start(str(directory / "copied")).awaitTermination()
     return time.monotonic() - began_at
 
 
-def archive(spark: SparkSession, bootstrap: str, topics: KafkaTopics, place: Path, form: str) -> float:
+def archive(spark: SparkSession, bootstrap: str, topics: KafkaTopics, directory: Path, form: str) -> float:
     """The archive, from an empty folder to its last commit; seconds."""
     began_at = time.monotonic()
     settings = Settings(
-        bootstrap, str(place / "archive"), topics, "available-now", format=ArchiveFormat(form)
+        bootstrap, str(directory / "archive"), topics, "available-now", format=ArchiveFormat(form)
     )
     supervised(spark, settings, lambda: None).run()
     return time.monotonic() - began_at
@@ -51,19 +51,19 @@ def main(bootstrap: str, folder: str, output: str, rounds: str, prefix: str, for
     measured: dict[str, list[float]] = {"copy": [], "archive": []}
     rows = set()
     for number in range(int(rounds) + 1):
-        place = Path(folder) / str(number)
+        directory = Path(folder) / str(number)
         # Alternate the order, because each run pays for the garbage of the previous one.
         for name in sorted(measured, reverse=number % 2 == 0):
             seconds = (
-                copy(spark, bootstrap, topics.publishes, place)
+                copy(spark, bootstrap, topics.publishes, directory)
                 if name == "copy"
-                else archive(spark, bootstrap, topics, place, form)
+                else archive(spark, bootstrap, topics, directory, form)
             )
             if number:
                 measured[name].append(seconds)
-        rows.add(spark.read.parquet(str(place / "copied")).count())
-        rows.add(spark.read.format(form).load(str(place / "archive")).count())
-        shutil.rmtree(place)
+        rows.add(spark.read.parquet(str(directory / "copied")).count())
+        rows.add(spark.read.format(form).load(str(directory / "archive")).count())
+        shutil.rmtree(directory)
     if len(rows) != 1:
         raise RuntimeError(f"not all rounds wrote the same number of rows: {sorted(rows)}")
     Path(output).write_text(json.dumps(measured))

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 from playwright.sync_api import Browser, Page, sync_playwright
 
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 """The browser timeout, sized for a busy machine."""
 
 
@@ -26,7 +26,7 @@ def running_chromium(program: str) -> Iterator[Browser]:
     arguments = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
-            executable_path=program, args=arguments, env={**os.environ, "TZ": "UTC"}, timeout=PATIENCE_MS
+            executable_path=program, args=arguments, env={**os.environ, "TZ": "UTC"}, timeout=TIMEOUT_MS
         )
         try:
             yield browser

@@ -54,14 +54,14 @@ class Environment:
         """One million, scaled."""
         return int(1_000_000 * self.scale)
 
-    def tell(self, what: str) -> None:
+    def notify(self, what: str) -> None:
         """Print a progress line."""
         self.console.print(f"  [dim]{what}[/dim]", highlight=False)
 
     def stack(self) -> Stack:
         """The shared stack: two gateways, 1,000 routes, batches of `BATCH_SECONDS`."""
         if self._stack is None:
-            self.tell(f"starting the stack, {SMALL_TABLE:,} routes, batches of {BATCH_SECONDS} s")
+            self.notify(f"starting the stack, {SMALL_TABLE:,} routes, batches of {BATCH_SECONDS} s")
             stack = stack_with_routes(self.folder / "stack", SMALL_TABLE, BATCH_SECONDS)
             self._stack = self._resources.enter_context(stack)
             self._stack.wait_ready("sink")  # its startup would take CPU from the measurement
@@ -69,7 +69,7 @@ class Environment:
         return self._stack
 
     def _warm_up(self, broker: Broker) -> None:
-        self.tell("warming up")
+        self.notify("warming up")
         addresses = (broker.host, broker.ports[0], broker.subscribe_port)
         for _ in range(_BURSTS):
             run(BurstLoad(*addresses, messages=int(BURST * self.scale)), 120)

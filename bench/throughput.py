@@ -37,7 +37,7 @@ def measure_rounds(
             measured = run(make_load(broker), environment.seconds + 120)
             rounds[name].append(measured)
             rate = measured["messages"] / measured["seconds"]
-            environment.tell(f"round {number + 1}: {name} {rate:,.0f}/s")
+            environment.notify(f"round {number + 1}: {name} {rate:,.0f}/s")
     return {name: _of_rounds(found) for name, found in rounds.items()}
 
 

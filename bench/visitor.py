@@ -11,7 +11,7 @@ import sys
 
 from playwright.sync_api import Page
 
-from bench.browser import PATIENCE_MS, chromium, log_in, running_chromium
+from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium
 
 _WIDE = {"width": 1280, "height": 860}
 # One observer per chart, so that a refresh counts once for each.
@@ -30,7 +30,7 @@ def main(url: str, name: str) -> None:
     password = sys.stdin.readline().rstrip("\n")
     with running_chromium(program) as browser:
         context = browser.new_context(viewport=_WIDE)  # type: ignore[arg-type]  # its type is not public
-        context.set_default_timeout(PATIENCE_MS)
+        context.set_default_timeout(TIMEOUT_MS)
         page = context.new_page()
         log_in(page, url, name, password)
         page.locator(".chart svg").first.wait_for()

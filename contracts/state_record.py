@@ -295,9 +295,13 @@ def validate_edge_state(node: str, key: bytes | None, value: bytes | None) -> No
         raise RecordError(f"edge {node} reported fields that belong to a coordinator")
 
 
-def silent_after(state: ComponentState) -> float:
+def unresponsive_after(state: ComponentState) -> float:
     """Seconds without another record after which the component is unresponsive."""
     return state.interval_s * _INTERVALS + _GRACE_SECONDS
+
+
+silent_after = unresponsive_after
+"""Its name in release 0.1.0."""
 
 
 def percentile(ascending: tuple[float, ...], part: float) -> float:

@@ -71,7 +71,7 @@ class Coordinator:
             subscriptions,
             self.retained,
             publishing,
-            lambda: sessions.liveness.living,
+            lambda: sessions.liveness.live_nodes,
             essential,
             checks,
         )

@@ -15,7 +15,7 @@ from pyspark.sql import DataFrame
 from sinks.errors import BatchFailedError, PositionLostError, SinkError, SinkStoppedError
 from sinks.outcomes import OUTCOME_SCHEMA, Outcome, WriteFailure, decode_outcome
 from sinks.progress import Progress
-from sinks.waiting import PAUSE_SECONDS, retry_until_available
+from sinks.retries import PAUSE_SECONDS, retry_until_available
 
 Work = Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
 """A `mapInArrow` function: takes a task's rows and yields one outcome per Kafka partition."""

@@ -35,7 +35,7 @@ from sinks.errors import (
 )
 from sinks.log import check_ends, log_ends
 from sinks.progress import Progress
-from sinks.waiting import retry_until_available
+from sinks.retries import retry_until_available
 from stores import StoreUnavailableError
 
 MAX_FAILURES = 5

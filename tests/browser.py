@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Locator, Page
 
-from bench.browser import PATIENCE_MS, chromium, log_in, running_chromium, wait_ready
+from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
 
 WIDE, NARROW = {"width": 1280, "height": 860}, {"width": 390, "height": 844}
 
@@ -38,7 +38,7 @@ class Visitor:
             color_scheme="dark" if dark else "light",
             reduced_motion="reduce",
         )
-        self.context.set_default_timeout(PATIENCE_MS)
+        self.context.set_default_timeout(TIMEOUT_MS)
         self.page: Page = self.context.new_page()
         self.faults: list[str] = []
         self.strangers: set[str] = set()

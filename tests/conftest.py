@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, settings
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
-from tests.conformance.gathering import ALL_TESTS
+from tests.conformance.collection import ALL_TESTS
 from tests.roles import edge_count, placements_of
 from tests.sharing import GroupScheduling, ends_named_group, start_order
 from tests.suites import is_slow_test, is_system_test

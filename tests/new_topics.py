@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from contracts.kafka_topics import KafkaTopic
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 """Seconds for Kafka, on a machine that is busy with other tests."""
 
 
@@ -25,7 +25,7 @@ def await_empty(kafka: str, topic: KafkaTopic) -> None:
 
 def _await(kafka: str, topics: Iterable[KafkaTopic], is_there: Callable[[int], bool]) -> None:
     consumer = Consumer({"bootstrap.servers": kafka, "group.id": "tests", "log_level": 2})
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     places = [TopicPartition(topic.name, number) for topic in topics for number in range(topic.partitions)]
     for place in places:
         while True:

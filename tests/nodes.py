@@ -29,7 +29,7 @@ class Cluster:
     topics: KafkaTopics
 
 
-_PATIENCE_OF_POLLS = (
+_POLL_TIMEOUT = (
     "coordinator.shares.applications.dispatcher._IDLE",
     "coordinator.delayed.scheduler._IDLE",
     "coordinator.sessions.owner._IDLE",
@@ -42,8 +42,8 @@ _PATIENCE_OF_POLLS = (
 @pytest.fixture
 def cluster(kafka: object, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """Shared topics with 3 and 2 partitions, for gateways that stop without delay."""
-    for patience in _PATIENCE_OF_POLLS:
-        monkeypatch.setattr(patience, 0.05)
+    for timeout in _POLL_TIMEOUT:
+        monkeypatch.setattr(timeout, 0.05)
     # Tests stand in for the router, with source offsets that `tbmq.msg.all` never had.
     monkeypatch.setattr("coordinator.coordinator.check_offsets", lambda *_, **__: None)
     bootstrap = kafka.bootstrap  # type: ignore[attr-defined] # LiveKafka, which no module can import from a conftest

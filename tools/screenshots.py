@@ -24,7 +24,7 @@ from admin.demo.readings import AVAILABLE, first_readings
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.gateway import MqttAddress
 from admin.stack.supervisor import Part
-from bench.browser import PATIENCE_MS, chromium, log_in, running_chromium, wait_ready
+from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
 from edge.mqtt.packets import Connect, Subscription
 from identity.credentials import BasicCredentials
 from identity.database import open_database
@@ -118,7 +118,7 @@ def _photograph(stack: Stack, folder: Path) -> None:
     url = stack.administration.url
     with running_chromium(program) as browser:
         page = browser.new_page(viewport={"width": 1280, "height": 900}, reduced_motion="reduce")
-        page.set_default_timeout(PATIENCE_MS)
+        page.set_default_timeout(TIMEOUT_MS)
         log_in(page, url, "admin", _PASSWORD, "/trace?filter=weather/seattle/%23")
         page.get_by_role("button", name="Start").click()
         page.get_by_text("Acknowledged").nth(3).wait_for()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from admin.clients.queued import ApplicationMessages, DeviceMessages
-from admin.words import ago, counted, duration, moment
+from admin.formatting import ago, counted, duration, moment
 from contracts.session_event import NEVER
 from contracts.session_record import CONNECTED, LINGERING, KeptWill, SessionRecord
 

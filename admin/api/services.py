@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from admin.api.attempts import LoginAttempts
 from admin.clients.administered import AdministeredClients
 from admin.cluster.cluster import ObservedCluster
-from admin.cluster.states import LIVING
+from admin.cluster.states import ALIVE
 from admin.errors import KafkaUnavailableError
 from contracts.state_record import COORDINATOR, Authentication
 from identity.blocked import BlockedClients
@@ -51,5 +51,5 @@ class Services:
         return [
             (state.node, state.authentication)
             for state, seen in gateways
-            if seen.life == LIVING and state.role != COORDINATOR
+            if seen.liveness == ALIVE and state.role != COORDINATOR
         ]

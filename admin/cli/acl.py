@@ -9,7 +9,7 @@ import typer
 from rich.table import Table
 
 from admin.cli.cells import patterns, plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.imports import CsvFile, DryRun, print_report, read_import
 from admin.errors import AdminError, UsageError
@@ -72,11 +72,11 @@ def add(
         stored.credentials.change_rules({name: lambda rules: with_pattern(rules, action, rule)})
     marker, text = split_rule(rule)
     if marker == DENY:
-        tell(f"{name} may not {action} to {text}")
+        notify(f"{name} may not {action} to {text}")
     else:
-        tell(f"{name} may {action} to {text}{', and nothing else' if not before else ''}")
+        notify(f"{name} may {action} to {text}{', and nothing else' if not before else ''}")
     for warning in syntax_warnings(with_pattern(Rules(), action, rule)):
-        tell(f"Warning: {warning}")
+        notify(f"Warning: {warning}")
 
 
 @app.command()
@@ -100,23 +100,23 @@ def remove(
     left = patterns_of(_change(database, name, without).rules, action)
     marker, text = split_rule(rule)
     if marker == DENY:
-        tell(f"Removed the {action} deny rule {text} from {name}")
+        notify(f"Removed the {action} deny rule {text} from {name}")
     else:
-        tell(f"{name} may no longer {action} to {text}{'' if left else ', nor to anything else'}")
+        notify(f"{name} may no longer {action} to {text}{'' if left else ', nor to anything else'}")
 
 
 @app.command()
 def everything(name: Name, action: RuleAction, database: DatabaseUrl) -> None:
     """Allow the action on all topics."""
     _change(database, name, lambda rules: with_patterns(rules, action, None))
-    tell(f"{name} may {action} to everything")
+    notify(f"{name} may {action} to everything")
 
 
 @app.command()
 def nothing(name: Name, action: RuleAction, database: DatabaseUrl) -> None:
     """Deny the action on all topics."""
     _change(database, name, lambda rules: with_patterns(rules, action, ()))
-    tell(f"{name} may {action} to nothing")
+    notify(f"{name} may {action} to nothing")
 
 
 @app.command("import")

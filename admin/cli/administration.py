@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from admin.cli.addresses import parse_address
-from admin.cli.console import tell
+from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, plain_errors
 from admin.cli.kafka_options import (
     KafkaConfig,
@@ -125,7 +125,7 @@ def administration(
             cluster.recent.start()
         services = Services(opened, clients=clients, cluster=cluster)
         if services.users.count() == 0:
-            tell("No users exist yet: create the first with `sluicemq users add NAME`.")
+            notify("No users exist yet: create the first with `sluicemq users add NAME`.")
         metrics = ApiMetrics()
         app = create_app(services, metrics)
         mount_console(app)
@@ -134,7 +134,7 @@ def administration(
         # Listen before announcing the URL, so that early connections wait in the backlog.
         bound.listen(config.backlog)
         url = http_url((host, bound.getsockname()[1]))
-        tell(f"The console is at {url}{HOME}/, the API at {url}{PREFIX}/docs")
+        notify(f"The console is at {url}{HOME}/, the API at {url}{PREFIX}/docs")
         print(f"{LISTENING} {json.dumps({'http': url})}", flush=True)  # noqa: T201  (the line that scripts wait for)
         with serving(metrics.registry, telemetry.listen, {"database": CachedCheck(database_check(opened))}):
             uvicorn.Server(config).run([bound])

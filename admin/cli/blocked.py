@@ -10,7 +10,7 @@ import typer
 from rich.table import Table
 
 from admin.cli.cells import plain, point_in_time
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
 from admin.cli.imports import CsvFile, DryRun, print_report, read_import
 from admin.errors import UsageError
@@ -67,7 +67,7 @@ def add(
         expires_at = int((time.time() + _seconds(duration)) * 1000)
     with identity_database(database) as stored:
         stored.blocked.put([Block(by, value, pattern, reason, expires_at)])
-    tell(f"Blocked {value}")
+    notify(f"Blocked {value}")
 
 
 @app.command("import")
@@ -86,14 +86,14 @@ def remove(
     """Unblock a client."""
     with identity_database(database) as stored:
         stored.blocked.remove(Block(by, value, pattern))
-    tell(f"Unblocked {value}")
+    notify(f"Unblocked {value}")
 
 
 @app.command()
 def tidy(database: DatabaseUrl) -> None:
     """Remove expired blocks."""
     with identity_database(database) as stored:
-        tell(f"Removed {stored.blocked.drop_expired()}")
+        notify(f"Removed {stored.blocked.drop_expired()}")
 
 
 def _seconds(duration: str) -> int:

@@ -29,7 +29,7 @@ err = _LiteralConsole(stderr=True, highlight=False)
 """Progress and errors: what a person reads."""
 
 
-def tell(*lines: str) -> None:
+def notify(*lines: str) -> None:
     """Print progress or an error. Each argument is one line: line breaks within it are escaped."""
     for line in lines:
         err.print(printable(line), soft_wrap=True)

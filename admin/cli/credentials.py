@@ -11,7 +11,7 @@ from rich.text import Text
 
 from admin.cli import credentials_files
 from admin.cli.cells import both_lists, plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database, plain_errors
 from admin.cli.secret_input import PasswordStdin, read_password
 from admin.errors import UsageError
@@ -68,7 +68,7 @@ def list_credentials(database: DatabaseUrl) -> None:
         table.add_row(plain(one.name), one.kind, one.client_type, _identifiers(one), *both_lists(one.rules))
     out.print(table)
     if not listed:
-        tell("No credentials exist yet: create some with `sluicemq credentials add NAME --username USER`.")
+        notify("No credentials exist yet: create some with `sluicemq credentials add NAME --username USER`.")
 
 
 @app.command()
@@ -200,7 +200,7 @@ def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = 
         else:
             one = replace(one, verifiers=scram_verifiers(given))
         stored.credentials.put([one])
-    tell(f"Changed the password of {name}")
+    notify(f"Changed the password of {name}")
 
 
 app.command("import")(credentials_files.import_csv)
@@ -213,7 +213,7 @@ def remove(name: Name, database: DatabaseUrl) -> None:
     """Remove credentials."""
     with identity_database(database) as stored:
         stored.credentials.remove(name)
-    tell(f"Removed {name}")
+    notify(f"Removed {name}")
 
 
 def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool) -> tuple[str, ...] | None:
@@ -226,16 +226,16 @@ def _rules(patterns: list[str] | None, filters: list[str] | None, nothing: bool)
 def _add(database: str, credentials: Credentials) -> None:
     with identity_database(database) as stored:
         stored.credentials.add(credentials)
-    tell(f"Added {credentials.name}")
+    notify(f"Added {credentials.name}")
     _warn_about_rules(credentials)
 
 
 def _warn_about_rules(one: Credentials) -> None:
     for warning in syntax_warnings(one.rules):
-        tell(f"Warning: {warning}")
+        notify(f"Warning: {warning}")
     for name in sorted(unproven_placeholders(one)):
         what = "a client can choose any value" if name == CLIENT_ID else "rules that use it allow nothing"
-        tell(f"Warning: these credentials do not verify {name}, so {what}.")
+        notify(f"Warning: these credentials do not verify {name}, so {what}.")
 
 
 def _identifiers(one: Credentials) -> Text:

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from admin.cli.console import tell
+from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.imports import CsvFile, DryRun, print_report, read_import
 from admin.errors import AdminError
@@ -74,7 +74,7 @@ def export_csv(
         sys.stdout.buffer.write(text.encode())
     else:
         _create_private(file, text.encode("utf-8-sig"))  # Excel needs the byte order mark to detect UTF-8
-    tell(f"Exported {len(listed)}")
+    notify(f"Exported {len(listed)}")
 
 
 def _create_private(path: Path, data: bytes) -> None:

@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.kafka_options import (
     ExistingKafka,
     KafkaConfig,
@@ -58,7 +58,7 @@ def demo(
     readings = first_readings(messages)  # Before anything starts: the demo extra may be missing.
     for number in (signal.SIGTERM, signal.SIGHUP):  # Clean up as after Ctrl-C.
         signal.signal(number, signal.default_int_handler)
-    with temporary_topics(connection, prefix, tell) if connection else nullcontext():
+    with temporary_topics(connection, prefix, notify) if connection else nullcontext():
         options = StackOptions(
             Path(tempfile.mkdtemp(prefix="sluicemq-demo-")),
             gateways=2,
@@ -75,14 +75,14 @@ def _run_on_new_stack(readings: list[Reading], rate: int, options: StackOptions)
     """Run the demo, then delete the data folder unless it failed."""
     data, keep = options.data, False
     try:
-        with embedded_stack(options, tell) as stack:
+        with embedded_stack(options, notify) as stack:
             keep = not _run(readings, rate, stack)
     except (AdminError, OSError) as error:
         keep = (data / "logs").exists()
         raise error if isinstance(error, AdminError) else AdminError(f"The demo failed: {error}.") from error
     finally:
         if keep:
-            tell(f"The data and logs of this run stay in {data}.")
+            notify(f"The data and logs of this run stay in {data}.")
         else:
             shutil.rmtree(data, ignore_errors=True)
     if keep:

@@ -14,7 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 from admin.cli.cells import plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError, UsageError
 from admin.stack.spark_submit import submit_command, submit_environment
@@ -55,14 +55,14 @@ def check(
     if has_kafka:
         connection = checked_connection(kafka, kafka_config, read=[topics.publishes])
         options += [f"--kafka={connection.bootstrap}", f"--kafka-config={connection.config_file or ''}"]
-    tell("Starting Spark …")
+    notify("Starting Spark …")
     messages = _run_job(options)
     if as_json:
         for message in messages:
             typer.echo(json.dumps(message))
     elif messages:
         out.print(_table(messages))
-    tell(
+    notify(
         f"{file} is valid. {_summary(messages) if has_kafka else 'Pass --kafka to try it on recent messages.'}"
     )
 

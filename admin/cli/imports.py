@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from admin.cli.cells import plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.errors import AdminError, UsageError
 from contracts.text_files import MIB, TextFileError, read_text
 from identity.csv_rows import MAX_IMPORT_BYTES, MAX_IMPORT_ROWS
@@ -44,4 +44,4 @@ def print_report(report: ImportReport, summary: str, *, dry_run: bool) -> None:
     for label, lines in (("Warning", report.warnings), ("Rights widen", report.widened)):
         for line in lines:
             out.print(plain(f"{label}: {line}"), soft_wrap=True)
-    tell(f"Dry run, nothing stored. Would have {summary}" if dry_run else summary.capitalize())
+    notify(f"Dry run, nothing stored. Would have {summary}" if dry_run else summary.capitalize())

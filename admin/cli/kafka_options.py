@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from admin.cli.console import tell
+from admin.cli.console import notify
 from admin.errors import UsageError
 from admin.kafka_errors import admin_errors
 from configuration.sources import file_table
@@ -93,7 +93,7 @@ def existing_cluster(servers: str | None, config: Path | None) -> KafkaConnectio
     if servers is not None or config is not None:
         return checked_connection(servers, config)
     if file_table().keys() & {"kafka", "kafka_config"}:
-        tell(
+        notify(
             "Using an embedded Kafka broker, not the cluster in the configuration file: pass --kafka to use that."
         )
     return None

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from admin.cli.commands import Commands
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.errors import AdminError, UsageError
 from configuration.errors import ConfigurationError
 from kafkaio.errors import KafkaConfigError, KafkaIOError
@@ -47,11 +47,11 @@ def main() -> None:
     try:
         app()
     except AdminError as error:
-        tell(f"sluicemq: {error}")
+        notify(f"sluicemq: {error}")
         sys.exit(error.exit_status)
     except ConfigurationError as error:
-        tell(f"sluicemq: {error}")
+        notify(f"sluicemq: {error}")
         sys.exit(UsageError.exit_status)
     except KafkaIOError as error:
-        tell(f"sluicemq: {error}")
+        notify(f"sluicemq: {error}")
         sys.exit(UsageError.exit_status if isinstance(error, KafkaConfigError) else AdminError.exit_status)

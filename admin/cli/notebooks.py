@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from admin.cli.console import tell
+from admin.cli.console import notify
 from admin.cli.up import STOP_SIGNALS, StopRequested, request_stop, stack_json
 from admin.errors import AdminError, UsageError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
@@ -50,7 +50,7 @@ def notebooks(
         signal.signal(number, request_stop)
     try:
         with (
-            embedded_stack(StackOptions(data), tell) as stack,
+            embedded_stack(StackOptions(data), notify) as stack,
             subprocess.Popen(command, env=os.environ | kernel_variables(stack)) as jupyter,
         ):
             try:
@@ -58,7 +58,7 @@ def notebooks(
             finally:
                 jupyter.terminate()
     except StopRequested:
-        tell("Stopped.")
+        notify("Stopped.")
 
 
 def kernel_variables(stack: Stack) -> dict[str, str]:

@@ -15,7 +15,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from admin.cli.cells import plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import OptionalDatabaseUrl, identity_database
 from admin.cli.kafka_options import (
     KafkaConfig,
@@ -75,7 +75,7 @@ def create(
     with _opened(kafka, kafka_config, topic_prefix, database, replication_factor, properties) as entities:
         present = entities.create(filter, partitions)
     if partitions is not None and present.partitions != partitions:
-        tell(
+        notify(
             f"The existing topic keeps its {present.partitions} partitions; --partitions {partitions} is ignored."
         )
 
@@ -97,7 +97,7 @@ def list_entities(
         table.add_row(*cells) if stored is None else table.add_row(*cells, one.difference)
     out.print(table)
     if stored is not None and any(one.difference for one in found):
-        tell("Kafka and the database differ: run `sluicemq share reconcile`.")
+        notify("Kafka and the database differ: run `sluicemq share reconcile`.")
 
 
 @app.command("mend", hidden=True)  # the released name
@@ -125,7 +125,7 @@ def reconcile(
             " record it with `sluicemq share create FILTER`."
         )
     if not result.made and not result.stored:
-        tell("Kafka and the database agree.")
+        notify("Kafka and the database agree.")
 
 
 @app.command()
@@ -142,7 +142,7 @@ def remove(
         name = entities.remove(filter)
     if name is None:
         raise AdminError(f"No shared-subscription topic exists for {filter}: see `sluicemq share list`.")
-    tell(f"Removed {name}")
+    notify(f"Removed {name}")
 
 
 @contextmanager
@@ -167,4 +167,6 @@ def _opened(
     names = topic_names(prefix)
     connection = checked_connection(kafka, kafka_config)
     with _stored(database) as stored, topic_administration(connection) as administration:
-        yield ShareEntities(administration, names, stored, replication_factor or AUTOMATIC, properties, tell)
+        yield ShareEntities(
+            administration, names, stored, replication_factor or AUTOMATIC, properties, notify
+        )

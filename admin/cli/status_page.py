@@ -16,7 +16,7 @@ from admin.cli.cells import plain
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
 from admin.cluster.routers import RouterInstance
-from admin.words import counted, node_kind, size
+from admin.formatting import counted, node_kind, size
 from contracts.state_record import COMBINED, COORDINATOR
 
 _BARS = " ▁▂▃▄▅▆▇█"

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 import typer
 from rich.table import Column, Table
 
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
@@ -115,12 +115,12 @@ def create(
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         created = establish_rules(administration, names, rules, replication_factor or AUTOMATIC)
         created += administration.create(topics, replication_factor or AUTOMATIC, max_packet_size)
-        tell(*([f"Created {name}" for name in created] or ["All topics already exist."]))
-        tell(_rules_line(administration, names))
+        notify(*([f"Created {name}" for name in created] or ["All topics already exist."]))
+        notify(_rules_line(administration, names))
         differences = _audit(administration, names, replication_factor, max_packet_size).differences(topics)
     if differences:
         _print(differences)
-        tell(f"Warning: existing topics differ. {_REPAIR_HINT}")
+        notify(f"Warning: existing topics differ. {_REPAIR_HINT}")
     required = {topic.name for topic in topics}
     if any(one.topic in required and one.setting not in ADVISORY for one in differences):
         raise typer.Exit(1)
@@ -151,12 +151,12 @@ def check(
         topics = names.shared(partitions or _publish_partitions(administration, names), *counts) + node_topics
         audit = _audit(administration, names, replication_factor, max_packet_size)
         if names.states in audit.found:
-            tell(_rules_line(administration, names, rules))
+            notify(_rules_line(administration, names, rules))
     if differences := audit.differences(topics):
         _print(differences)
-        tell(f"`sluicemq topics create` adds missing topics; {_REPAIR_HINT}")
+        notify(f"`sluicemq topics create` adds missing topics; {_REPAIR_HINT}")
         raise typer.Exit(1)
-    tell(f"All {len(audit.found)} topics are correct; the replication factor is {audit.replication}.")
+    notify(f"All {len(audit.found)} topics are correct; the replication factor is {audit.replication}.")
 
 
 @app.command()
@@ -184,14 +184,16 @@ def repair(
         if changes:
             _print(changes)
         if dry_run or not changes:
-            tell("Dry run: nothing was changed." if changes else "No changes to make.")
+            notify("Dry run: nothing was changed." if changes else "No changes to make.")
         else:
             if replicas:
-                tell(f"Adding replicas to {len(replicas)} partitions; waiting for Kafka to copy their data …")
+                notify(
+                    f"Adding replicas to {len(replicas)} partitions; waiting for Kafka to copy their data …"
+                )
             repair_topics(administration.admin, audit, changes, replicas)
-            tell(f"Repaired {len({one.topic for one in changes})} topics.")
+            notify(f"Repaired {len({one.topic for one in changes})} topics.")
     if remaining := [reason for reason in obstacles.values() if reason]:
-        tell(*remaining)
+        notify(*remaining)
         raise typer.Exit(1)
 
 
@@ -256,7 +258,7 @@ def _audit(
         names, administration.states(names), administration.overrides, replication, packet_bytes
     )
     for warning in audit.warnings(len(admin.brokers()), admin.auto_creates_topics()):
-        tell(f"Warning: {warning}")
+        notify(f"Warning: {warning}")
     return audit
 
 

@@ -10,7 +10,7 @@ import typer
 from rich.live import Live
 
 from admin.cli.cells import plain
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.kafka_options import (
     KafkaConfig,
     KafkaServers,
@@ -63,10 +63,10 @@ def trace(
     )
     try:
         traced.begin(seconds)
-        tell(f"Tracing {what} for {for_}; press Ctrl-C to stop.")
+        notify(f"Tracing {what} for {for_}; press Ctrl-C to stop.")
         _show(traced, what, as_json=as_json)
     except KeyboardInterrupt:
-        tell("Stopped.")
+        notify("Stopped.")
     finally:
         traced.end()
 

@@ -8,7 +8,7 @@ import typer
 from rich.table import Table
 
 from admin.cli.cells import plain, point_in_time
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.errors import AdminError
 
@@ -41,11 +41,11 @@ def remove(
     with identity_database(database) as stored:
         if not stored.unauthorized.remove(client_id):
             raise AdminError(f"{client_id} is not on the list: `sluicemq unauthorized list` shows it.")
-    tell(f"Removed {client_id} from the list")
+    notify(f"Removed {client_id} from the list")
 
 
 @app.command()
 def clear(database: DatabaseUrl) -> None:
     """Empty the list."""
     with identity_database(database) as stored:
-        tell(f"Removed {stored.unauthorized.clear()} from the list")
+        notify(f"Removed {stored.unauthorized.clear()} from the list")

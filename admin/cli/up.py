@@ -13,7 +13,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from admin.cli.console import tell
+from admin.cli.console import notify
 from admin.cli.identity_database import OptionalDatabaseUrl, identity_database
 from admin.cli.kafka_options import (
     ExistingKafka,
@@ -176,7 +176,7 @@ def up(
     if admin_port is None:
         admin_port = ADMINISTRATION_PORT if port else 0
     if admin and not can_administrate():
-        tell("The web console is not installed: install sluicemq[admin] to enable it.")
+        notify("The web console is not installed: install sluicemq[admin] to enable it.")
         admin = False
     options = StackOptions(
         data,
@@ -214,14 +214,14 @@ def up(
     for number in STOP_SIGNALS:
         signal.signal(number, request_stop)
     try:
-        with embedded_stack(options, tell) as stack:
+        with embedded_stack(options, notify) as stack:
             print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
             if stack.administration:
                 announce_console(stack.administration, is_own=database is None)
-            with watching_health(stack.connection, stack.topics.prefix, tell):
+            with watching_health(stack.connection, stack.topics.prefix, notify):
                 threading.Event().wait()
     except StopRequested:
-        tell("Stopped.")
+        notify("Stopped.")
 
 
 def announce_console(administration: Administration, *, is_own: bool) -> None:
@@ -231,13 +231,13 @@ def announce_console(administration: Administration, *, is_own: bool) -> None:
         administration: The console's URL and database.
         is_own: Whether the stack created the database. Other URLs may contain a password and are not printed.
     """
-    tell(f"The web console is at {administration.url}/")
+    notify(f"The web console is at {administration.url}/")
     with identity_database(administration.database) as repositories:
         if repositories.users.count():
             return
     setting = f"SLUICEMQ_DATABASE={administration.database} " if is_own else ""
     config = f" --config {shlex.quote(str(file))}" if (file := file_path()) else ""
-    tell(f"No users exist yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
+    notify(f"No users exist yet. Create the administrator with:  {setting}sluicemq users add NAME{config}")
 
 
 def ready_line(stack: Stack) -> str:
@@ -263,5 +263,5 @@ def request_stop(_number: int, _frame: FrameType | None) -> None:
     """Signal handler that raises StopRequested once."""
     for number in STOP_SIGNALS:  # A second Ctrl-C must not interrupt the shutdown.
         signal.signal(number, signal.SIG_IGN)
-    tell("Stopping …")
+    notify("Stopping …")
     raise StopRequested

@@ -8,7 +8,7 @@ import typer
 from rich.table import Table
 
 from admin.cli.cells import plain, point_in_time
-from admin.cli.console import out, tell
+from admin.cli.console import notify, out
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.secret_input import PasswordStdin, read_password
 from identity.roles import Role
@@ -31,7 +31,7 @@ def list_users(database: DatabaseUrl) -> None:
         table.add_row(plain(user.name), user.role, point_in_time(user.created_at_ms))
     out.print(table)
     if not listed:
-        tell("No users exist yet: create the first with `sluicemq users add NAME`.")
+        notify("No users exist yet: create the first with `sluicemq users add NAME`.")
 
 
 @app.command()
@@ -45,9 +45,9 @@ def add(
     with identity_database(database) as stored:
         is_first = stored.users.count() == 0
         if is_first:
-            tell(f"{name} will be the first user of this database, and may add others.")
+            notify(f"{name} will be the first user of this database, and may add others.")
         stored.users.add(name, read_password(from_stdin=password_stdin), role)
-    tell(f"Added {name}")
+    notify(f"Added {name}")
 
 
 @app.command()
@@ -55,7 +55,7 @@ def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = 
     """Change a user's password. Prompts for the new one."""
     with identity_database(database) as stored:
         stored.users.set_password(name, read_password(from_stdin=password_stdin))
-    tell(f"Changed the password of {name}")
+    notify(f"Changed the password of {name}")
 
 
 @app.command()
@@ -63,7 +63,7 @@ def role(name: Name, role: Annotated[Role, typer.Argument()], database: Database
     """Change a user's role."""
     with identity_database(database) as stored:
         stored.users.set_role(name, role)
-    tell(f"Changed the role of {name} to {role}")
+    notify(f"Changed the role of {name} to {role}")
 
 
 @app.command()
@@ -72,4 +72,4 @@ def remove(name: Name, database: DatabaseUrl) -> None:
     with identity_database(database) as stored:
         stored.users.remove(name, even_last=True)
         left = stored.users.count()
-    tell(f"Removed {name}{'' if left else '; no users remain, so nobody can log in'}")
+    notify(f"Removed {name}{'' if left else '; no users remain, so nobody can log in'}")

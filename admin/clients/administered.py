@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from admin.clients.commands import TIMEOUT_SECONDS, Commands, CommandSender
 from admin.clients.errors import ClusterTimeoutError, ConflictError, NotFoundError, RejectedError
-from admin.clients.following import KafkaFollower
+from admin.clients.follower import KafkaFollower
 from admin.clients.payloads import PayloadReader, Payloads
 from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from admin.clients.delayed import DelayedMessages
 from admin.clients.errors import NotReadyError
-from admin.clients.following import UP, Entry, Follower, KafkaFollower
+from admin.clients.follower import UP, Entry, Follower, KafkaFollower
 from admin.clients.retained import RetainedMessages
 from admin.clients.sessions import SessionsView
 from admin.clients.subscriptions import SubscriptionsView

@@ -17,7 +17,7 @@ from admin.cluster.readers import Readers
 from admin.cluster.recent import RecentSamples, Sample
 from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
-from admin.cluster.states import GONE, LIVING, Seen, StateReader, States
+from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
@@ -120,7 +120,7 @@ class ObservedCluster:
         gateways = self.states.view.gateways()
         found: dict[str, str] = {}
         for state, seen in gateways:
-            if seen.life == LIVING:
+            if seen.liveness == ALIVE:
                 found |= state.share_strategies
         return found
 
@@ -167,7 +167,7 @@ class ObservedCluster:
 def _require_retired(kind: str, name: str, known: Mapping[str, Seen]) -> None:
     if name not in known:
         raise NotFoundError(f"there is no {kind} {name!r}; known {kind}s: {', '.join(known) or 'none'}")
-    if known[name].life == LIVING:
+    if known[name].liveness == ALIVE:
         raise ConflictError(f"{name} is running: stop it first")
 
 

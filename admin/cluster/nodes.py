@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from admin.cluster.overview import UNKNOWN, router_state, summary
-from admin.cluster.states import LIVING, StateView
+from admin.cluster.states import ALIVE, StateView
 from contracts.state_record import COMBINED, EDGE, Authentication, FailingCheck, Rates, RouterSeen, SpoolState
 from telemetry.counters import Counters
 
@@ -90,7 +90,7 @@ def nodes_of(view: StateView) -> list[Node]:
     return [
         Node(
             node=state.node,
-            state=seen.life,
+            state=seen.liveness,
             seen_ms_ago=round(1000 * seen.seconds_ago),
             at_ms=state.at_ms,
             started_at_ms=state.started_at_ms,
@@ -148,7 +148,7 @@ def router_of(view: StateView) -> RouterDetails:
 
 def table_version(view: StateView) -> list[int | None]:
     """The table version confirmed by all running gateways, per partition of the subscription log."""
-    seen = [state.router.table_version for state, one in view.gateways() if one.life == LIVING]
+    seen = [state.router.table_version for state, one in view.gateways() if one.liveness == ALIVE]
     known = [versions for versions in seen if versions]
     partitions = max(map(len, known), default=0)
     return [

@@ -9,7 +9,7 @@ from statistics import median
 
 from admin.cluster.problems import problems, security_problems
 from admin.cluster.routers import RouterInstance, routers_of
-from admin.cluster.states import LIVING, SILENT, STOPPED, Seen, StateView
+from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, Seen, StateView
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck, Rates, RouterState
 
@@ -96,9 +96,10 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         trouble: Why Kafka cannot be read.
     """
     gateways = view.gateways()
-    living = [state for state, seen in gateways if seen.life == LIVING]
+    living = [state for state, seen in gateways if seen.liveness == ALIVE]
     named = {
-        life: [state.node for state, seen in gateways if seen.life == life] for life in (SILENT, STOPPED)
+        liveness: [state.node for state, seen in gateways if seen.liveness == liveness]
+        for liveness in (UNRESPONSIVE, STOPPED)
     }
     router = summary(view)
     connected = sum(state.connections for state in living)
@@ -114,7 +115,7 @@ def overview(view: StateView, census: Census | None, trouble: str | None = None)
         ),
         subscriptions=sum(state.subscriptions for state in living),
         nodes=Nodes(
-            len(living), named[SILENT], named[STOPPED], dict(Counter(state.role for state in living))
+            len(living), named[UNRESPONSIVE], named[STOPPED], dict(Counter(state.role for state in living))
         ),
         router=router,
         warnings=outage + [problem.text for problem in problems(view)],
@@ -135,7 +136,7 @@ def total(rates: Sequence[Rates]) -> Rates:
 
 def summary(view: StateView) -> RouterSummary:
     """Summarize the router's state."""
-    seen = [state.router for state, seen in view.gateways() if seen.life == LIVING]
+    seen = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
     latencies = [one.latency_ms for one in seen if one.latency_ms is not None]
     backlogs = [one.backlog for one in seen if one.backlog is not None]
     router = view.router()
@@ -151,8 +152,8 @@ def summary(view: StateView) -> RouterSummary:
 
 
 def router_state(state: RouterState, seen: Seen) -> str:
-    """The router's reported state, or `SILENT` if it is unresponsive."""
-    return SILENT if seen.life == SILENT else state.state
+    """The router's reported state, or `UNRESPONSIVE` if it is unresponsive."""
+    return UNRESPONSIVE if seen.liveness == UNRESPONSIVE else state.state
 
 
 def sinks_of(view: StateView) -> list[SinkSummary]:
@@ -160,7 +161,11 @@ def sinks_of(view: StateView) -> list[SinkSummary]:
     found = []
     for sink, seen in view.sinks():
         state = (
-            SILENT if seen.life == SILENT else FAILING if seen.life == LIVING and sink.failing else sink.state
+            UNRESPONSIVE
+            if seen.liveness == UNRESPONSIVE
+            else FAILING
+            if seen.liveness == ALIVE and sink.failing
+            else sink.state
         )
         found.append(
             SinkSummary(sink.name, state, round(1000 * seen.seconds_ago), sink.restarts, sink.failing)

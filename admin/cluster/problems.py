@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from admin.cluster.states import LIVING, SILENT, STOPPED, StateView
-from admin.words import counted, node_kind
+from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
+from admin.formatting import counted, node_kind
 from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
 
 _UNANSWERED = 10
-"""More unanswered probes than this mean that the router has stalled (`coordinator.publishing.probing`)."""
+"""More unanswered probes than this mean that the router has stalled (`coordinator.publishing.prober`)."""
 _ROUTER = "The router"
 
 
@@ -42,23 +42,23 @@ def security_problems(view: StateView) -> list[Problem]:
             " enable an authentication provider, or listen on loopback",
         )
         for state, seen in view.gateways()
-        if seen.life == LIVING and state.unauthenticated_listeners
+        if seen.liveness == ALIVE and state.unauthenticated_listeners
     ]
 
 
 def _of_gateways(view: StateView) -> Iterator[Problem]:
     gateways = view.gateways()
-    running = {state.role for state, seen in gateways if seen.life == LIVING}
-    edges = sum(state.role == EDGE and seen.life != STOPPED for state, seen in gateways)
+    running = {state.role for state, seen in gateways if seen.liveness == ALIVE}
+    edges = sum(state.role == EDGE and seen.liveness != STOPPED for state, seen in gateways)
     are_edges_unserved = bool(edges) and not running & {COMBINED, COORDINATOR}
     for state, seen in gateways:
         if state.role == EDGE and are_edges_unserved:
             continue  # its reports pass through a coordinator, so their absence says nothing about it
         who = _name(state)
-        if seen.life == SILENT:
+        if seen.liveness == UNRESPONSIVE:
             link = " and reaches Kafka" if state.role == EDGE else ""
             yield _unresponsive(who, seen.seconds_ago, f"{link}, or remove it from the node list")
-        elif seen.life == LIVING:
+        elif seen.liveness == ALIVE:
             yield from _failing(who, state.failing)
             if error := state.authentication.error:
                 yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")
@@ -77,7 +77,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
     routers, active = view.routers(), view.active_router()
     for state, seen in routers:
         who = f"Router {state.router_id}" if len(routers) > 1 and state.router_id else _ROUTER
-        if seen.life == SILENT:
+        if seen.liveness == UNRESPONSIVE:
             forget = f", or run `sluicemq status --forget-router {state.router_id}`"
             yield _unresponsive(who, seen.seconds_ago, "" if who == _ROUTER else forget)
         elif state.state == "stopped" and active:
@@ -87,7 +87,7 @@ def _of_routers(view: StateView) -> Iterator[Problem]:
             yield _problem(who, state.state, f"{what}: {state.last_failure}" if state.last_failure else what)
         else:
             yield from _failing(who, state.failing)
-    if not active and any(state.state == "standby" and seen.life == LIVING for state, seen in routers):
+    if not active and any(state.state == "standby" and seen.liveness == ALIVE for state, seen in routers):
         yield Problem(_ROUTER, "no active", "No router is active: see the standby's log.")
     if (router := view.router()) and (topics := ", ".join(router[0].quarantine)):
         yield _problem(_ROUTER, "quarantine", f"skips missing or unavailable topics: {topics}")
@@ -97,7 +97,7 @@ def _of_probes(view: StateView) -> Iterator[Problem]:
     unanswered = ", ".join(
         gateway.node
         for gateway, seen in view.gateways()
-        if seen.life == LIVING and gateway.router.outstanding_probes > _UNANSWERED
+        if seen.liveness == ALIVE and gateway.router.outstanding_probes > _UNANSWERED
     )
     if unanswered:
         yield _problem(_ROUTER, "probes", f"does not answer {unanswered}: messages wait in Kafka")
@@ -106,7 +106,7 @@ def _of_probes(view: StateView) -> Iterator[Problem]:
 def _of_sinks(view: StateView) -> Iterator[Problem]:
     for state, seen in view.sinks():
         who = f"Sink {state.name}"
-        if seen.life == SILENT:
+        if seen.liveness == UNRESPONSIVE:
             yield _unresponsive(
                 who, seen.seconds_ago, f", or run `sluicemq status --forget-sink {state.name}`"
             )
@@ -128,7 +128,9 @@ def _failing(who: str, checks: Iterable[FailingCheck]) -> Iterator[Problem]:
 
 
 def _unresponsive(who: str, seconds: float, alternative: str = "") -> Problem:
-    return _problem(who, SILENT, f"has not reported for {seconds:.0f} s: check that it runs{alternative}")
+    return _problem(
+        who, UNRESPONSIVE, f"has not reported for {seconds:.0f} s: check that it runs{alternative}"
+    )
 
 
 def _problem(who: str, kind: str, predicate: str) -> Problem:

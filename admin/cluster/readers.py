@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from admin.cluster.kafka import Group, KafkaObserver, Place
 from admin.cluster.overview import UNKNOWN, router_state, summary
 from admin.cluster.sinks import Sinks
-from admin.cluster.states import LIVING, StateView
+from admin.cluster.states import ALIVE, StateView
 from contracts import session_census
 from contracts.consumer_groups import (
     forwarders_group,
@@ -130,7 +130,7 @@ class Readers:
     def _router(self, ends: Mapping[Place, int], partitions: Mapping[str, int]) -> Reader:
         """The router's lag as of the latest probes, which slightly overstates it under load."""
         topic, router = self._names.publishes, self._states.router()
-        known = [state.router.routed for state, seen in self._states.gateways() if seen.life == LIVING]
+        known = [state.router.routed for state, seen in self._states.gateways() if seen.liveness == ALIVE]
         known += [router[0].routed] if router is not None else []
         lags = []
         for number in range(partitions.get(topic, 0)):

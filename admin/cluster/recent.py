@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from admin.cluster.overview import Overview
-from admin.cluster.states import LIVING, StateView
+from admin.cluster.states import ALIVE, StateView
 from admin.errors import KafkaUnavailableError
 from contracts.state_record import COORDINATOR, Rates
 
@@ -43,7 +43,7 @@ class Sample:
             {
                 state.node: state.messages.in_per_s
                 for state, seen in view.gateways()
-                if seen.life == LIVING and state.role != COORDINATOR
+                if seen.liveness == ALIVE and state.role != COORDINATOR
             },
         )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from admin.cluster.states import LIVING, SILENT, StateView
+from admin.cluster.states import ALIVE, UNRESPONSIVE, StateView
 from contracts.state_record import FailingCheck
 
 SUPERSEDED = "superseded"
@@ -33,8 +33,8 @@ def routers_of(view: StateView) -> list[RouterInstance]:
     active, found = view.active_router(), []
     for router, seen in view.routers():
         is_active = active is not None and active[0].router_id == router.router_id
-        state = SILENT if seen.life == SILENT else router.state
-        if seen.life == LIVING and router.is_active and not is_active and state != "starting":
+        state = UNRESPONSIVE if seen.liveness == UNRESPONSIVE else router.state
+        if seen.liveness == ALIVE and router.is_active and not is_active and state != "starting":
             state = SUPERSEDED
         found.append(
             RouterInstance(

@@ -12,12 +12,13 @@ from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
 from contracts.errors import RecordError
-from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, silent_after
+from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, unresponsive_after
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import Batch, last_per_key
 from kafkaio.reader import LogReader
 
-LIVING, SILENT, STOPPED = "living", "silent", "stopped"
+ALIVE, UNRESPONSIVE, STOPPED = "living", "silent", "stopped"
+"""The values are part of the HTTP API."""
 _FIRST_LOOK_SECONDS = 25.0
 """To read the whole topic, even if its leader has just frozen."""
 GONE = "Kafka is unreachable: check the address and that it is running"
@@ -32,12 +33,12 @@ class Seen:
     seconds_ago: float
 
     @property
-    def life(self) -> str:
-        """`LIVING`, `SILENT` or `STOPPED`."""
+    def liveness(self) -> str:
+        """`ALIVE`, `UNRESPONSIVE` or `STOPPED`."""
         state = self.state
         if state.is_stopped if isinstance(state, GatewayState) else state.state in ("stopped", "failed"):
             return STOPPED
-        return SILENT if self.seconds_ago > silent_after(state) else LIVING
+        return UNRESPONSIVE if self.seconds_ago > unresponsive_after(state) else ALIVE
 
 
 @dataclass
@@ -81,18 +82,20 @@ class StateView:
         return [
             (state, seen)
             for state, seen in found
-            if seen.life == LIVING or state.has_stable_id or state.at_ms >= last_start_ms
+            if seen.liveness == ALIVE or state.has_stable_id or state.at_ms >= last_start_ms
         ]
 
     def active_router(self) -> tuple[RouterState, Seen] | None:
         """The active router. A killed one still claims the role for some seconds, with an older generation."""
-        claims = [(state, seen) for state, seen in self.routers() if state.is_active and seen.life == LIVING]
+        claims = [
+            (state, seen) for state, seen in self.routers() if state.is_active and seen.liveness == ALIVE
+        ]
         return max(claims, key=lambda pair: (pair[0].generation, -pair[1].seconds_ago), default=None)
 
     def router(self) -> tuple[RouterState, Seen] | None:
         """The active router, else a running one, else the last that reported; None if there is none."""
         return self.active_router() or min(
-            self.routers(), key=lambda pair: (pair[1].life != LIVING, pair[1].seconds_ago), default=None
+            self.routers(), key=lambda pair: (pair[1].liveness != ALIVE, pair[1].seconds_ago), default=None
         )
 
     def sinks(self) -> list[tuple[SinkState, Seen]]:

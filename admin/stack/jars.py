@@ -64,19 +64,19 @@ def _ensure(description: Path, confs: Sequence[str]) -> Path:
     Its name is a hash of the Ivy file, so each version has its own. It is renamed into place only when complete, so an
     interrupted download is never used.
     """
-    place = home() / "jars" / hashlib.sha256(description.read_bytes()).hexdigest()[:12]
-    if place.is_dir():
-        return place
+    directory = home() / "jars" / hashlib.sha256(description.read_bytes()).hexdigest()[:12]
+    if directory.is_dir():
+        return directory
     try:
-        place.parent.mkdir(parents=True, exist_ok=True)
-        with (place.parent / "lock").open("w") as lock:
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        with (directory.parent / "lock").open("w") as lock:
             # A concurrent process waits here, then finds the download complete.
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if not place.is_dir():
-                _fetch(description, confs, place)
+            if not directory.is_dir():
+                _fetch(description, confs, directory)
     except OSError as error:
         raise unwritable_cache(error) from error
-    return place
+    return directory
 
 
 def unwritable_cache(error: OSError) -> AdminError:
@@ -86,10 +86,10 @@ def unwritable_cache(error: OSError) -> AdminError:
     )
 
 
-def _fetch(description: Path, confs: Sequence[str], place: Path) -> None:
+def _fetch(description: Path, confs: Sequence[str], directory: Path) -> None:
     what = f"the {' and '.join(confs)} jars"
-    sys.stderr.write(f"Fetching {what} (once) into {place.parent}\n")
-    with tempfile.TemporaryDirectory(dir=place.parent) as temporary:
+    sys.stderr.write(f"Fetching {what} (once) into {directory.parent}\n")
+    with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
         target = Path(temporary) / "new"
         command = [
             find_java(),
@@ -109,7 +109,7 @@ def _fetch(description: Path, confs: Sequence[str], place: Path) -> None:
         for _ in range(ATTEMPTS):
             done = subprocess.run(command, capture_output=True, text=True)
             if done.returncode == 0 and all(any((target / conf).glob("*.jar")) for conf in confs):
-                target.rename(place)
+                target.rename(directory)
                 return
             shutil.rmtree(target, ignore_errors=True)
     (home() / "ivy.log").write_text(done.stdout + done.stderr)

@@ -71,12 +71,12 @@ class SparkCluster:
 
     def worker(self, number: int) -> Part:
         """Describe a worker's process; its executors exit with it."""
-        place = self.data / f"worker{number}"
-        place.mkdir(parents=True, exist_ok=True)
+        directory = self.data / f"worker{number}"
+        directory.mkdir(parents=True, exist_ok=True)
         command = [*spark_class("org.apache.spark.deploy.worker.Worker"), "--host", LOOPBACK]
         command += ["--webui-port", "0", "--cores", str(self.cores), "--memory", "8g"]
-        command += ["--work-dir", str(place / "work"), self.url]
-        environment = {**_daemon_environment(), "SPARK_LOCAL_DIRS": str(place / "scratch")}
+        command += ["--work-dir", str(directory / "work"), self.url]
+        environment = {**_daemon_environment(), "SPARK_LOCAL_DIRS": str(directory / "scratch")}
         return Part(f"spark-worker{number}", command, (WORKER_STARTED,), environment, stamp=_LOG_STAMP)
 
     def settings(self, slots: int) -> dict[str, str]:

@@ -94,11 +94,13 @@ def spark_defaults() -> Path:
     source = Path(__file__).parents[2]
     # Where pip puts data files: with --target, by default, and with --user.
     prefixes = (str(source), sysconfig.get_path("data"), site.getuserbase())
-    places = [source, *(Path(prefix, "share", "sluicemq") for prefix in prefixes)]
-    for place in places:
-        if (place / "spark-defaults.conf").is_file():
-            return place / "spark-defaults.conf"
-    raise AdminError(f"There is no spark-defaults.conf in {', '.join(map(str, places))}: reinstall SluiceMQ.")
+    directories = [source, *(Path(prefix, "share", "sluicemq") for prefix in prefixes)]
+    for directory in directories:
+        if (directory / "spark-defaults.conf").is_file():
+            return directory / "spark-defaults.conf"
+    raise AdminError(
+        f"There is no spark-defaults.conf in {', '.join(map(str, directories))}: reinstall SluiceMQ."
+    )
 
 
 def require_spark() -> None:

@@ -48,12 +48,12 @@ def measure_administration(environment: Environment) -> Result:
         with administration(broker.bootstrap, _TOPICS.prefix, folder) as empty:
             empty.wait_for(0)
             before = resident_bytes(empty.pid)
-        environment.tell(f"writing {sessions:,} sessions")
+        environment.notify(f"writing {sessions:,} sessions")
         write_cluster(broker.bootstrap, _TOPICS, sessions)
         with administration(broker.bootstrap, _TOPICS.prefix, folder) as full:
             view = full.wait_for(sessions)
             grown = resident_bytes(full.pid) - before
-            environment.tell("sending requests")
+            environment.notify("sending requests")
             took, cpu = _ask(environment, full, sessions)
             idle = _idle_cpu(full)
     for name, seconds in took.items():

@@ -47,13 +47,13 @@ def measure_aged_logs(environment: Environment) -> Result:
         for topics in (empty, aged):
             create_topics(stack.bootstrap, uncompacted(topics), replication=1)
         _restart(stack, empty)  # Kafka creates its internal topics
-        environment.tell(f"writing {count:,} records to each compacted topic")
+        environment.notify(f"writing {count:,} records to each compacted topic")
         compacted = age(stack.bootstrap, aged, count)
         loaded = [topic for topic in compacted if topic.name != aged.states]  # gateways read only its end
         consumer = seconds_to_consume(stack.bootstrap, loaded, count)
         rounds = []
         for number in range(environment.rounds):
-            environment.tell(f"round {number + 1}")
+            environment.notify(f"round {number + 1}")
             rounds.append((_restart(stack, aged), _restart(stack, empty)))
     ours, peer = (Restart(*map(median, zip(*runs, strict=True))) for runs in zip(*rounds, strict=True))
     result = Result(

@@ -26,10 +26,10 @@ def measure_applications(environment: Environment) -> Result:
         kafka_heap=_KAFKA_HEAP,
         gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": "app.*"},
     )
-    environment.tell("starting a stack")
+    environment.notify("starting a stack")
     with embedded_stack(options) as stack:
         address = stack.mqtt[0]
-        environment.tell(f"connecting {count:,} applications")
+        environment.notify(f"connecting {count:,} applications")
         load = ApplicationsLoad(
             address.host, address.port, stack.pid(address.node), stack.pid("kafka"), count
         )

@@ -24,11 +24,11 @@ def measure_archive(environment: Environment) -> Result:
     environment.stop_stack()
     folder = environment.folder / "archive"
     with running_kafka(folder / "kafka") as (broker, _):
-        environment.tell(f"writing {messages:,} messages")
+        environment.notify(f"writing {messages:,} messages")
         with topic_administration(broker.bootstrap) as administration:
             administration.create(_TOPICS.shared(publish_partitions=PARTITIONS))
         write_backlog(broker.bootstrap, _TOPICS.publishes, messages, _MQTT_TOPICS)
-        environment.tell("copying and archiving, in turn")
+        environment.notify("copying and archiving, in turn")
         rounds = str(min(environment.rounds, 2))
         measured = {
             form: run_spark(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from bench.authenticating_brokers import certificate_brokers, open_brokers, password_brokers
 from bench.brokers import OURS, Broker
 from bench.certificates import CertificateSet
-from bench.entrances import certificate_brokers, open_brokers, password_brokers
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, Target, at_least
 from bench.load.process import LoadError, Measured, run
@@ -88,7 +88,7 @@ def _measure_open(environment: Environment, kafka: KafkaAlone, found: Found) -> 
 
 def _measure_passwords(environment: Environment, kafka: KafkaAlone, found: Found) -> None:
     users = _scaled(environment, _USERS)
-    environment.tell(f"hashing {users * environment.rounds} passwords")
+    environment.notify(f"hashing {users * environment.rounds} passwords")
     folder = environment.folder / "passwords"
     with password_brokers(kafka, folder, users * environment.rounds + _WARM_USERS) as brokers:
         first_of_all = users * environment.rounds
@@ -121,7 +121,7 @@ def _measure_certificates(environment: Environment, kafka: KafkaAlone, found: Fo
 
 def _warm_up(environment: Environment, broker: Broker) -> None:
     """Let Kafka's JIT compiler finish, so that the first scenarios are not penalized."""
-    environment.tell("warming up")
+    environment.notify("warming up")
     for number in range(3):
         run(_load(broker, f"warm-{number}", _scaled(environment, _VISITS)), _SECONDS)
 
@@ -132,10 +132,10 @@ def _measure(environment: Environment, found: Found, row: Row, name: str, load: 
     except LoadError as error:
         if name == OURS:
             raise
-        environment.tell(f"{name} failed: {error}")
+        environment.notify(f"{name} failed: {error}")
         return
     found.setdefault(row, {}).setdefault(name, []).append(measured)
-    environment.tell(f"{row.name}: {name} {measured['messages'] / measured['seconds']:,.0f}/s")
+    environment.notify(f"{row.name}: {name} {measured['messages'] / measured['seconds']:,.0f}/s")
 
 
 def _load(broker: Broker, prefix: str, clients: int) -> VisitsLoad:

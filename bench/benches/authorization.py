@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from bench.authenticating_brokers import password_brokers
 from bench.brokers import OURS, Broker
-from bench.entrances import password_brokers
 from bench.environment import Environment
 from bench.figures import Bars, Figure, Result, at_most
 from bench.load.ingest_turns import IngestTurnsLoad
@@ -78,10 +78,10 @@ def _measure(environment: Environment, name: str, pair: tuple[Broker, Broker], t
         topics=topics,
         watch=(ruled.processes, free.processes),
     )
-    environment.tell(f"{name}, {topics} topics per client: {load.turns} turns each")
+    environment.notify(f"{name}, {topics} topics per client: {load.turns} turns each")
     kinds = run(load, 120 + 5.0 * load.turns * load.seconds)["kinds"]
     turns = {_RULED: kinds[0], _FREE: kinds[1]}
-    environment.tell(f"{name}: rules cost {median(_costs(turns)):.1f} % of the rate")
+    environment.notify(f"{name}: rules cost {median(_costs(turns)):.1f} % of the rate")
     return turns
 
 

@@ -29,9 +29,9 @@ def measure_backlog(environment: Environment) -> Result:
     for number in range(environment.rounds):
         for name, drained in _measure_all(environment, contenders, 1, backlog).items():
             large.setdefault(name, []).append(drained)
-            environment.tell(f"round {number + 1}: {name} {backlog / drained['whole'][0]:,.0f}/s")
+            environment.notify(f"round {number + 1}: {name} {backlog / drained['whole'][0]:,.0f}/s")
         contenders = {name: contenders[name] for name in large}  # the others queue nothing
-    environment.tell(f"{clients} clients reconnect sequentially")
+    environment.notify(f"{clients} clients reconnect sequentially")
     small = _measure_all(environment, contenders, clients, _EACH)
     rates = {name: median(backlog / m["whole"][0] for m in found) for name, found in large.items()}
     first = {name: percentile(found["first"], 95) for name, found in small.items()}
@@ -74,7 +74,7 @@ def _measure_all(
         except LoadError as error:
             if name == OURS:
                 raise
-            environment.tell(f"{name} failed: {error}")
+            environment.notify(f"{name} failed: {error}")
     return found
 
 

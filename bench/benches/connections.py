@@ -23,7 +23,7 @@ def measure_connections(environment: Environment) -> Result:
     subacks: dict[str, list[float]] = {}
     for number in range(environment.rounds):
         for name, broker in environment.contenders().items():
-            environment.tell(f"round {number + 1}: {name}")
+            environment.notify(f"round {number + 1}: {name}")
             try:
                 idle.setdefault(name, []).append(run(_idle(name, broker), 180))
                 kept = run(_idle(name, broker, is_persistent=True), 180)
@@ -33,7 +33,7 @@ def measure_connections(environment: Environment) -> Result:
             except LoadError as error:
                 if name == OURS:
                     raise
-                environment.tell(f"{name} failed: {error}")
+                environment.notify(f"{name} failed: {error}")
     # First round only: later rounds reuse freed memory.
     memory = {name: found[0]["bytes"] / found[0]["connections"] / 1024 for name, found in idle.items()}
     rates, kept_rates = _rates(idle), _rates(persistent)

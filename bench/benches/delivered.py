@@ -67,11 +67,11 @@ def measure_delivered(environment: Environment) -> Result:
         default_partitions=1,
         gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": f"{APPLICATION_PREFIX}.*"},
     )
-    environment.tell("starting a stack")
+    environment.notify("starting a stack")
     with mosquitto(environment.folder) as peer, embedded_stack(options) as stack:
         ours = _broker(stack)
         cold = _run(ours, rate=_TRICKLE, warm_up=0, seconds=_COLD_SECONDS * environment.scale)
-        environment.tell("warming up")
+        environment.notify("warming up")
         for pattern in ("clean", "persistent", "shared"):
             _run(ours, pattern=pattern, warm_up=0, seconds=_WARM_UP_SECONDS * environment.scale / 3)
         comparison = _Comparison(environment, result, peer)
@@ -151,7 +151,7 @@ class _Comparison:
     def _rounds(
         self, ours: Broker, name: str, count: int, seconds: float, shape: dict[str, object]
     ) -> dict[str, list[Measured]]:
-        self._environment.tell(name)
+        self._environment.notify(name)
         rounds: dict[str, list[Measured]] = {}
         for _ in range(count):
             for broker in filter(None, (ours, self._peer)):

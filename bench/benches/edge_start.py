@@ -40,10 +40,10 @@ def measure_edge_start(environment: Environment) -> Result:
     with running_kafka(environment.folder / "edge-start") as (broker, supervisor):
         for topics in map(KafkaTopics, starts):
             create_topics(broker.bootstrap, [*topics.shared(4), *topics.of_node(NODE)], replication=1)
-        environment.tell("filling one of two clusters")
+        environment.notify("filling one of two clusters")
         _fill(broker.bootstrap, KafkaTopics(_FULL), subscriptions, retained)
         coordinators = {prefix: _start_coordinator(supervisor, broker.bootstrap, prefix) for prefix in starts}
-        environment.tell("restarting an edge in each, in turn")
+        environment.notify("restarting an edge in each, in turn")
         for _ in range(2 * environment.rounds):
             for prefix, found in starts.items():
                 found.append(_start_edge(supervisor.logs, broker.bootstrap, prefix))

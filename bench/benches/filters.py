@@ -37,7 +37,7 @@ def measure_filters(environment: Environment) -> Result:
             run(FiltersLoad(address.host, port, count // 4, _PER_PACKET, is_persistent=True), _TIMEOUT)
         for number in range(environment.rounds):
             for name, port in ports.items():
-                environment.tell(f"round {number + 1}: {name}")
+                environment.notify(f"round {number + 1}: {name}")
                 for case, load in _loads(address.host, port, count).items():
                     found.setdefault(name, {}).setdefault(case, []).append(run(load, _TIMEOUT))
     title = f"One client with {count:,} filters, one gateway without the router"

@@ -27,7 +27,7 @@ def measure_gateway_scaling(environment: Environment) -> Result:
     # Two gateways before and after, so that JVMs that are still warming up favour neither side.
     half = (environment.rounds + 1) // 2
     two = [_costs(environment, stack.mqtt, {}) for _ in range(half)]
-    environment.tell("adding four gateways")
+    environment.notify("adding four gateways")
     with extra_gateways(stack, ["gw3", "gw4", "gw5", "gw6"]) as extra:
         placements = {"clients on 2 of them": stack.mqtt, "clients on all": [*stack.mqtt, *extra]}
         _await_rebalance([*stack.mqtt, *extra])

@@ -46,9 +46,9 @@ def measure_hooks(environment: Environment) -> Result:
     folder, table = environment.folder / "hooks", Table(_ROUTES)
     files = [NONE, *map(str, write_hooks(folder, table))]
     with running_kafka(folder / "kafka") as (broker, _):
-        environment.tell(f"writing {messages:,} messages")
+        environment.notify(f"writing {messages:,} messages")
         prepare_backlog(broker.bootstrap, table, messages, [(FILTER, NODES[0]), _ALARMS])
-        environment.tell("routing them without hooks and with each, in turn")
+        environment.notify("routing them without hooks and with each, in turn")
         arguments = [str(min(environment.rounds, 3)), table.topics.prefix, *files]
         measured = run_spark(folder, broker.bootstrap, hooks_job.__file__, arguments)
     found = {_NAMES[Path(file).name]: measured[file] for file in files}

@@ -23,7 +23,7 @@ def measure_ingest(environment: Environment) -> Result:
     stack = environment.stack()
     stack.pause("router")
     try:
-        environment.tell("repeating with the router paused")
+        environment.notify("repeating with the router paused")
         found[_PAUSED] = measure_rounds(environment, {OURS: environment.ours()}, load)[OURS]
     finally:
         stack.resume("router")

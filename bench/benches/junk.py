@@ -30,14 +30,14 @@ def measure_junk(environment: Environment) -> Result:
     for name, broker in environment.contenders().items():
         one = replace(broker, ports=broker.ports[:1])
         watch = RolloverWatch(environment.stack().kafka) if name == OURS else None
-        environment.tell(f"{name}: without junk, then with it, {seconds:.0f} s each")
+        environment.notify(f"{name}: without junk, then with it, {seconds:.0f} s each")
         try:
             quiet[name] = run_latency(one, seconds, watch, _WARM_UP)
             noisy[name], junk[name] = _beside_junk(one, seconds, watch)
         except LoadError as error:
             if name == OURS:
                 raise
-            environment.tell(f"{name} failed: {error}")
+            environment.notify(f"{name} failed: {error}")
     cpu = {
         name: _cpu_of_each(broker, quiet[name].measured, junk[name])
         for name, broker in environment.contenders().items()

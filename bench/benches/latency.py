@@ -81,7 +81,7 @@ def run_peers(
     runs: dict[str, LatencyRun | None] = {}
     for name, peer in environment.peers().items():
         if peer:
-            environment.tell(f"{name} for {seconds:.0f} s")
+            environment.notify(f"{name} for {seconds:.0f} s")
         runs[name] = run_latency(peer, seconds, is_persistent=is_persistent) if peer else None
     return runs
 
@@ -161,7 +161,7 @@ def measure_latency(environment: Environment) -> Result:
     result = Result("latency", "Latency end to end, 200 msg/s of 256 B, QoS 1")
     broker = environment.ours()
     seconds = measuring_seconds(environment.rollovers, BATCH_SECONDS, AFTER)
-    environment.tell(f"gateway 1 → gateway 2 for {seconds:.0f} s, {environment.rollovers} rollovers")
+    environment.notify(f"gateway 1 → gateway 2 for {seconds:.0f} s, {environment.rollovers} rollovers")
     ours = run_latency(broker, seconds, RolloverWatch(environment.stack().kafka), UNTIL_IN_THE_TABLE)
     peers = run_peers(environment)
     result.figures += inside_figures(ours, peers, SMALL_TABLE)

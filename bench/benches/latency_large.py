@@ -29,11 +29,11 @@ def measure_latency_large(environment: Environment) -> Result:
     routes, rollovers = environment.million, min(environment.rollovers, 3)
     result = Result("latency-large", f"Latency end to end, {routes:,} routes")
     environment.stop_stack()
-    environment.tell(f"writing {routes:,} routes and starting a stack on them")
+    environment.notify(f"writing {routes:,} routes and starting a stack on them")
     with large_stack(environment.folder / "large", routes, _BATCH_SECONDS, ROUTER_MEMORY) as stack:
         broker = broker_of(stack)
         seconds = measuring_seconds(rollovers, _BATCH_SECONDS, _AFTER)
-        environment.tell(f"gateway 1 → gateway 2 for {seconds:.0f} s, {rollovers} rollovers")
+        environment.notify(f"gateway 1 → gateway 2 for {seconds:.0f} s, {rollovers} rollovers")
         ours = run_latency(broker, seconds, RolloverWatch(stack.kafka), 2.2 * _BATCH_SECONDS, _BEFORE, _AFTER)
         memory = {name: resident_bytes(pid) / 2**20 for name, pid in broker.processes.items()}
     peers = run_peers(environment, _PEER_SECONDS)

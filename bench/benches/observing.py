@@ -56,7 +56,7 @@ def measure_observing(environment: Environment) -> Result:
     environment.stop_stack()
     # The default rollover interval, as in `sluicemq up`, so that few turns contain a rollover.
     options = StackOptions(environment.folder / "observing", partitions=PARTITIONS, administration=True)
-    environment.tell("starting a stack with the admin server")
+    environment.notify("starting a stack with the admin server")
     with embedded_stack(options) as stack:
         for part in (ADMINISTRATION, "sink"):
             stack.wait_ready(part)
@@ -73,7 +73,7 @@ def measure_observing(environment: Environment) -> Result:
 
 def _measure(environment: Environment, stack: Stack, name: str) -> dict[str, list[Look]]:
     broker, kind = broker_of(stack), _KINDS[name]
-    environment.tell(f"{name}: warming up")
+    environment.notify(f"{name}: warming up")
     run(kind.make(broker, _WARM_UP, {}), _WARM_UP + _TIMEOUT_SECONDS)
     observed = {}
     for who, observing in OBSERVERS.items():
@@ -82,7 +82,7 @@ def _measure(environment: Environment, stack: Stack, name: str) -> dict[str, lis
             load = kind.make(broker, turns.seconds, {**broker.processes, **observer.processes})
             recorded = run(load, turns.seconds + _TIMEOUT_SECONDS, turns.tick)
         observed[who] = looks(turns.begun_at, recorded["moments"])
-        environment.tell(f"{name}: {who} costs {_cost(observed[who]):.1f} % of the rate")
+        environment.notify(f"{name}: {who} costs {_cost(observed[who]):.1f} % of the rate")
     return observed
 
 

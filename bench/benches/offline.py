@@ -33,7 +33,7 @@ def measure_offline(environment: Environment) -> Result:
     with sink_stack(environment.folder / "offline") as stack, StoreWatch(stack.store, stack.kafka) as watch:
         empty = watch.used_bytes()
         stack.pause()
-        environment.tell(f"writing {messages:,} messages while the sink is paused")
+        environment.notify(f"writing {messages:,} messages while the sink is paused")
         try:
             write_messages(stack, sessions, _EACH)
         finally:

@@ -30,7 +30,7 @@ def measure_persistent(environment: Environment) -> Result:
     contenders = environment.contenders()
     stack = environment.stack()
     seconds = _SECONDS * environment.scale
-    environment.tell(f"{OURS}: 200 messages a second for {seconds:.0f} s")
+    environment.notify(f"{OURS}: 200 messages a second for {seconds:.0f} s")
     assert stack.store is not None  # noqa: S101 - the shared stack has one
     with StoreWatch(stack.store, stack.kafka) as watch:
         before = watch.commands()

@@ -62,19 +62,19 @@ def measure_reconnect(environment: Environment) -> Result:
         gateways=_GATEWAYS,
         customize=partial(replace, restart_delay=_TIMEOUT_SECONDS),  # the killed gateway stays down
     )
-    environment.tell(f"starting a stack with {_GATEWAYS} gateways")
+    environment.notify(f"starting a stack with {_GATEWAYS} gateways")
     with embedded_stack(options) as stack:
         stack.wait_ready("sink")
         gateways = {address.node: stack.pid(address.node) for address in stack.mqtt}
         before = sum(map(resident_bytes, gateways.values()))
-        environment.tell(f"connecting {total:,} clients")
+        environment.notify(f"connecting {total:,} clients")
         with _connected(environment.folder, [address.port for address in stack.mqtt], each) as fleets:
             time.sleep(_IDLE_SECONDS * environment.scale)  # the last connects' records are still being read
             meter = CpuMeter(gateways)
             time.sleep(_IDLE_SECONDS * environment.scale)
             cores = sum(meter.seconds().values()) / (_IDLE_SECONDS * environment.scale)
             kib = (sum(map(resident_bytes, gateways.values())) - before) / total / 1024
-            environment.tell("killing a gateway")
+            environment.notify("killing a gateway")
             meter = CpuMeter({name: stack.pid(name) for name in stack.supervisor.names})
             killed_at = time.monotonic()
             stack.supervisor.signal(stack.mqtt[0].node, signal.SIGKILL)

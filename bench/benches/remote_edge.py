@@ -61,7 +61,7 @@ def measure_remote_edge(environment: Environment) -> Result:
 @contextmanager
 def _remote_site(environment: Environment, role: str) -> Iterator[_Site]:
     stack = environment.stack()
-    environment.tell(f"starting a remote gateway in the {role} role")
+    environment.notify(f"starting a remote gateway in the {role} role")
     with (
         KafkaRelay(stack.kafka, _ROUND_TRIP) as relay,
         extra_gateways(stack, [f"remote-{role}"], role, relay.bootstrap) as started,
@@ -75,7 +75,7 @@ def _connects_elsewhere(environment: Environment) -> list[float]:
 
 
 def _measure_latency(environment: Environment, site: _Site) -> None:
-    environment.tell(f"{site.address.node}: connects and publishes")
+    environment.notify(f"{site.address.node}: connects and publishes")
     connects = _connects_elsewhere(environment)
     pubacks = uvloop.run(puback_times(site.address, int(_PUBLISHES * environment.scale)))
     site.measured.update(connect_p90=percentile(connects, 90) * 1e3, puback=median(pubacks) / _ROUND_TRIP)
@@ -83,7 +83,7 @@ def _measure_latency(environment: Environment, site: _Site) -> None:
 
 def _measure_stall(environment: Environment, site: _Site) -> None:
     seconds = _STALL_SECONDS * environment.scale
-    environment.tell(f"{site.address.node}: a stall of {seconds:.0f} s")
+    environment.notify(f"{site.address.node}: a stall of {seconds:.0f} s")
     stalled = uvloop.run(stall(site.relay, site.address, environment.stack().mqtt, seconds))
     site.measured.update(
         stalled_p90=percentile(stalled.connects, 90) * 1e3,
@@ -96,7 +96,7 @@ def _measure_stall(environment: Environment, site: _Site) -> None:
 
 def _measure_idle(environment: Environment, sites: Sequence[_Site]) -> None:
     seconds = _IDLE_SECONDS * environment.scale
-    environment.tell(f"idle for {seconds:.0f} s")
+    environment.notify(f"idle for {seconds:.0f} s")
     time.sleep(_DRAIN_SECONDS)
     before = [site.relay.total_bytes for site in sites]
     time.sleep(seconds)

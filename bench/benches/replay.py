@@ -25,9 +25,9 @@ def measure_replay(environment: Environment) -> Result:
     folder = environment.folder / "replay"
     by_python = messages // _PYTHON_SHARE
     with running_kafka(folder / "kafka") as (broker, _):
-        environment.tell(f"writing {messages:,} messages")
+        environment.notify(f"writing {messages:,} messages")
         prepare_backlog(broker.bootstrap, table, messages)
-        environment.tell("reading and replaying")
+        environment.notify("reading and replaying")
         numbers = [str(messages), str(by_python), table.topics.prefix]
         seconds = _SECONDS_TO_START + messages / _SLOWEST
         measured = run_spark(folder, broker.bootstrap, replay_job.__file__, numbers, seconds)

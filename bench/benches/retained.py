@@ -25,7 +25,7 @@ def measure_retained(environment: Environment) -> Result:
     for number in range(environment.rounds):
         for name, broker in environment.contenders().items():
             if name in _PEERS:
-                environment.tell(f"round {number + 1}: {name}")
+                environment.notify(f"round {number + 1}: {name}")
                 load = RetainedLoad(broker.host, broker.ports[0], broker.pid, count)
                 found.setdefault(name, []).append(run(load, 300))
     # First round only: later rounds reuse freed memory.

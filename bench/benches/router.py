@@ -64,9 +64,9 @@ def measure_router(environment: Environment) -> Result:
     folder = environment.folder / "router"
     with running_kafka(folder / "kafka") as (broker, _):
         for table in tables:
-            environment.tell(f"writing {messages:,} messages and {table.routes:,} routes")
+            environment.notify(f"writing {messages:,} messages and {table.routes:,} routes")
             prepare_backlog(broker.bootstrap, table, messages)
-        environment.tell("copying and routing, in turn")
+        environment.notify("copying and routing, in turn")
         rounds = str(min(environment.rounds, 2))
         prefixes = [table.topics.prefix for table in tables]
         measured = run_spark(folder, broker.bootstrap, router_job.__file__, [rounds, *prefixes])

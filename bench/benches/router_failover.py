@@ -44,7 +44,7 @@ def measure_router_failover_large(environment: Environment) -> Result:
 def _measure(environment: Environment, name: str, *, is_large: bool) -> Result:
     routes = environment.million if is_large else SMALL_TABLE
     environment.stop_stack()
-    environment.tell(f"starting two routers on {routes:,} routes")
+    environment.notify(f"starting two routers on {routes:,} routes")
     with _stack(environment.folder / name, routes, is_large=is_large) as stack:
         figures = asyncio.run(_Failovers(environment, stack).measure(has_targets=not is_large))
     return Result(
@@ -107,7 +107,7 @@ class _Failovers:
         before = tree_cpu_seconds(pid)
         await asyncio.sleep(seconds)
         percent = 100 * (tree_cpu_seconds(pid) - before) / seconds
-        self._environment.tell(f"idle standby: {percent:.1f} % of a core")
+        self._environment.notify(f"idle standby: {percent:.1f} % of a core")
         return percent
 
     async def _longest_delay(self, name: str, fault: Callable[[str], Awaitable[None]]) -> float:
@@ -120,7 +120,7 @@ class _Failovers:
         if not samples or samples[-1].sent_at < began_at + _SETTLE_SECONDS / 2:
             raise RuntimeError(f"deliveries did not resume after {name}")
         worst = max(samples, key=lambda sample: sample.latency)
-        self._environment.tell(
+        self._environment.notify(
             f"{name}: {worst.latency:.2f} s, for a message sent at {worst.sent_at - began_at:+.1f} s"
         )
         return worst.latency

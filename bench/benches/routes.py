@@ -45,7 +45,7 @@ class Size:
     memory: str
     batch_seconds: int
     rollovers: int
-    patience: float
+    timeout: float
     """The timeout for a rollover, in seconds from the start of the next generation."""
     needs: int
     """GiB that have to be free: the heap, the JVM's other memory, readers of the table, Kafka."""
@@ -110,7 +110,7 @@ def measure_routes(environment: Environment) -> Result:
     peer = environment.peers()["mosquitto"]
     theirs = None
     if peer is not None:
-        environment.tell(f"mosquitto with {environment.million:,} subscriptions")
+        environment.notify(f"mosquitto with {environment.million:,} subscriptions")
         theirs = run(SubscriptionsLoad(peer.host, peer.ports[0], peer.pid, environment.million), 400)
     for one in found:
         result.figures += _figures(one, theirs if one is found[0] else None)
@@ -164,11 +164,11 @@ def _measure(environment: Environment, size: Size, routes: int, folder: Path) ->
         with topic_administration(broker.bootstrap) as administration:
             administration.create(topics.shared(publish_partitions=PARTITIONS))
         create_node(broker.bootstrap, topics)
-        environment.tell(f"writing {routes:,} routes")
+        environment.notify(f"writing {routes:,} routes")
         began_at = time.monotonic()
         filters = itertools.chain([FILTER], mixed_filters(routes - 1))
         write_routes(broker.bootstrap, topics, ((filter, NODE) for filter in filters))
-        environment.tell(f"written in {time.monotonic() - began_at:.0f} s; starting the router")
+        environment.notify(f"written in {time.monotonic() - began_at:.0f} s; starting the router")
         run = _Run(environment, size, routes, DataFolder(folder / "stack", lock=-1), broker.bootstrap)
         with run.routing() as (stream, _):
             cold = run.seconds_to_route(stream)
@@ -204,13 +204,13 @@ class _Run:
         began_at = time.monotonic()
         stream.wait_first(_SECONDS_TO_ROUTE)
         seconds = time.monotonic() - began_at
-        self.environment.tell(f"the first message came after {seconds:.0f} s")
+        self.environment.notify(f"the first message came after {seconds:.0f} s")
         return seconds
 
     def watch_rollovers(self, stream: RoutedStream, pid: int, cold: float, warm: float) -> Measured:
         """Wait for the rollovers, and measure during and after them."""
         watch = RolloverWatch(self.kafka)
-        deadline = time.monotonic() + self.size.rollovers * (2 * self.size.batch_seconds + self.size.patience)
+        deadline = time.monotonic() + self.size.rollovers * (2 * self.size.batch_seconds + self.size.timeout)
         with watch.watching(), SizeWatch(resident_bytes, pid, 0.5) as memory:
             # The generation before the first rollover answers, too.
             while len(stream.answered) <= self.size.rollovers and time.monotonic() < deadline:

@@ -21,9 +21,9 @@ def measure_source(environment: Environment) -> Result:
     environment.stop_stack()
     folder = environment.folder / "source"
     with running_kafka(folder / "kafka") as (broker, _):
-        environment.tell(f"writing {messages:,} messages")
+        environment.notify(f"writing {messages:,} messages")
         prepare_backlog(broker.bootstrap, table, messages)
-        environment.tell("reading")
+        environment.notify("reading")
         arguments = [table.topics.prefix, str(environment.rounds)]
         result.details = run_spark(folder, broker.bootstrap, source_job.__file__, arguments)
     rates = {name: messages / median(seconds) for name, seconds in result.details.items()}

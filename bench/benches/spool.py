@@ -34,7 +34,7 @@ _PEER = "online, no spool"
 _OFFLINE_TARGET = 5_000.0
 _FLAT = 1.1  # the most that memory may grow after the first fifth of the messages
 _SAMPLE_SECONDS = 0.2
-_PATIENCE = 600.0  # seconds for any phase
+_TIMEOUT = 600.0  # seconds for any phase
 
 
 def measure_spool(environment: Environment) -> Result:
@@ -48,16 +48,16 @@ def measure_spool(environment: Environment) -> Result:
         with _edge(
             supervisor.logs, "spooling", relay.bootstrap, {"SLUICEMQ_SPOOL": str(folder / "edge")}
         ) as edge:
-            environment.tell("warming up")
+            environment.notify("warming up")
             edge.ingest(count // 20)
             edge.drain()
             with relay.refusing():
-                environment.tell("publishing without Kafka")
+                environment.notify("publishing without Kafka")
                 small_windows, _ = edge.ingest(count // 50, connections=100, window=2)
                 offline, filling = edge.ingest(count)
-            environment.tell("draining")
+            environment.notify("draining")
             drained, draining = edge.drain()
-            environment.tell("publishing online")
+            environment.notify("publishing online")
             spooling, _ = edge.ingest(count // 5)
             edge.drain()
         miscounted = abs(_count_published(broker.bootstrap) - edge.acknowledged)
@@ -89,11 +89,11 @@ class _Edge:
     def ingest(self, count: int, connections: int = 8, window: int = 1_000) -> tuple[float, list[float]]:
         """Publish at least `count` messages."""
         load = IngestLoad(self._address.host, self._address.port, 0, connections=connections, window=window)
-        return asyncio.run(asyncio.wait_for(self._ingest(load, count), _PATIENCE))
+        return asyncio.run(asyncio.wait_for(self._ingest(load, count), _TIMEOUT))
 
     def drain(self) -> tuple[float, list[float]]:
         """Wait until the spool is empty. The time to reconnect does not count."""
-        began_at, deadline = time.monotonic(), time.monotonic() + _PATIENCE
+        began_at, deadline = time.monotonic(), time.monotonic() + _TIMEOUT
         count, memory = self._spooled(), []
         while left := self._spooled():
             if time.monotonic() > deadline:
@@ -126,7 +126,7 @@ class _Edge:
         return resident_bytes(self._pid) / 2**20
 
     def _spooled(self) -> float:
-        with closing(HTTPConnection(self._metrics.netloc, timeout=_PATIENCE)) as connection:
+        with closing(HTTPConnection(self._metrics.netloc, timeout=_TIMEOUT)) as connection:
             connection.request("GET", self._metrics.path)
             families = text_string_to_metric_families(connection.getresponse().read().decode())
         return next(one.samples[0].value for one in families if one.name == "sluicemq_gateway_spool_messages")

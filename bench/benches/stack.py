@@ -29,11 +29,11 @@ def measure_stack(environment: Environment) -> Result:
     result = Result("stack", "The embedded stack, `sluicemq up`, two gateways")
     environment.stop_stack()
     data = environment.folder / "up"
-    environment.tell("starting on an empty folder")
+    environment.notify("starting on an empty folder")
     with _up(data) as (ready, fresh, _):
         where = ready["mqtt"][0]
         run(IngestLoad(where["host"], where["port"], environment.seconds), environment.seconds + 60)
-    environment.tell("starting on its data")
+    environment.notify("starting on its data")
     log = data / "logs" / "sink.log"
     old = log.stat().st_size
     with _up(data) as (_, existing, pid):

@@ -58,14 +58,14 @@ def measure_triggers(environment: Environment) -> Result:
     folder, table = environment.folder / "triggers", Table(_ROUTES)
     found = {trigger: Measured() for trigger in TRIGGERS}
     with running_kafka(folder / "kafka") as (broker, _):
-        environment.tell(f"writing {messages:,} messages")
+        environment.notify(f"writing {messages:,} messages")
         prepare_backlog(broker.bootstrap, table, messages, [(FILTER, NODES[0])])
         for number in range(min(environment.rounds, 2)):
             for trigger in TRIGGERS:
-                place = folder / f"{trigger}-{number}"
-                _measure(broker.bootstrap, table, trigger, place, messages, found[trigger])
+                directory = folder / f"{trigger}-{number}"
+                _measure(broker.bootstrap, table, trigger, directory, messages, found[trigger])
                 rate = found[trigger].rates[-1]
-                environment.tell(f"round {number + 1}: {trigger} {rate:,.0f} msg/s")
+                environment.notify(f"round {number + 1}: {trigger} {rate:,.0f} msg/s")
     for trigger, one in found.items():
         result.figures += _figures(trigger, one)
     result.plots = [
@@ -94,10 +94,10 @@ def _figures(trigger: str, one: Measured) -> list[Figure]:
     return figures
 
 
-def _measure(kafka: str, table: Table, trigger: str, place: Path, messages: int, found: Measured) -> None:
+def _measure(kafka: str, table: Table, trigger: str, directory: Path, messages: int, found: Measured) -> None:
     end = _Downlink(kafka, table.topics.downlink(NODES[0]))
     began_at = time.monotonic()
-    with _job(kafka, table, trigger, place) as process:
+    with _job(kafka, table, trigger, directory) as process:
         try:
             soon_at = end.reached(int(messages * _WARM_UP_SHARE), process)
             over_at = end.reached(messages, process)
@@ -122,13 +122,13 @@ def _trickle(kafka: str, table: Table, pid: int, found: Measured) -> None:
 
 
 @contextmanager
-def _job(kafka: str, table: Table, trigger: str, place: Path) -> Iterator[subprocess.Popen[bytes]]:
+def _job(kafka: str, table: Table, trigger: str, directory: Path) -> Iterator[subprocess.Popen[bytes]]:
     """Run the router from the start of the log. Yields the JVM, which is Python's parent."""
-    place.mkdir(parents=True)
+    directory.mkdir(parents=True)
     RouterLog(kafka, table.topics).store(None)
     options = ("--topic-prefix", table.topics.prefix, "--trigger", trigger)
-    part = with_memory(router_part(DataFolder(place, lock=-1), kafka, PARTITIONS, options), _MEMORY)
-    with (place / "job.log").open("wb") as log:
+    part = with_memory(router_part(DataFolder(directory, lock=-1), kafka, PARTITIONS, options), _MEMORY)
+    with (directory / "job.log").open("wb") as log:
         process = subprocess.Popen(
             list(part.command), stdout=log, stderr=log, env={**os.environ, **part.environment}, cwd=ROOT
         )

@@ -37,10 +37,10 @@ class RunContext:
     async def expecting(self, what: str) -> AsyncIterator[None]:
         """Raise `StuckError` if the block outlasts the run's timeout."""
         try:
-            async with asyncio.timeout(self.options.patience):
+            async with asyncio.timeout(self.options.timeout):
                 yield
         except TimeoutError:
-            raise StuckError(f"timed out after {self.options.patience:g} s waiting for {what}") from None
+            raise StuckError(f"timed out after {self.options.timeout:g} s waiting for {what}") from None
 
 
 async def until(condition: Callable[[], bool]) -> None:

@@ -32,7 +32,7 @@ class Options:
     """Messages per second and publisher."""
     window: int = 50
     """The most unacknowledged messages of one publisher."""
-    patience: float = 120.0
+    timeout: float = 120.0
     """Timeout in seconds for a recovery, and for each step of the final drain."""
     is_roaming: bool = True
     """Whether clients reconnect at random; otherwise they stay connected and have wills."""

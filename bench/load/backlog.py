@@ -36,7 +36,7 @@ class BacklogLoad:
     payload: int = 256
     watch: dict[str, int] = field(default_factory=dict)
     """Processes whose CPU seconds to measure."""
-    patience: float = 30.0
+    timeout: float = 30.0
 
     def client_id(self, number: int) -> str:
         """A client's id."""
@@ -69,7 +69,7 @@ async def _fill(load: BacklogLoad) -> Measured:
         )
         publisher.write(b"".join(packets))
         sent += len(batch)
-        await publisher.received_bytes(base + sent * PUBACK_BYTES, load.patience)
+        await publisher.received_bytes(base + sent * PUBACK_BYTES, load.timeout)
     elapsed = time.monotonic() - began_at
     publisher.close()
     await asyncio.sleep(0.1)
@@ -89,7 +89,7 @@ async def _drain(load: BacklogLoad) -> Measured:
         began_at = time.monotonic()
         await inbox.connect(load.host, load.subscribe_port, load.client_id(number))
         try:
-            await asyncio.wait_for(inbox.complete, load.patience)
+            await asyncio.wait_for(inbox.complete, load.timeout)
         except TimeoutError:
             raise RuntimeError(f"{inbox.count} of {load.messages} queued messages arrived") from None
         first.append(inbox.first_at - began_at)

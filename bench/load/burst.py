@@ -28,7 +28,7 @@ class BurstLoad:
     publishers: int = 4
     """Each on its own topic."""
     payload: int = 256
-    patience: float = 60.0
+    timeout: float = 60.0
 
 
 async def measure(load: BurstLoad) -> Measured:
@@ -49,7 +49,7 @@ async def measure(load: BurstLoad) -> Measured:
     for client, packets in publishers:
         client.write(packets)
     try:
-        await asyncio.wait_for(subscriber.complete, load.patience)
+        await asyncio.wait_for(subscriber.complete, load.timeout)
     except TimeoutError:
         pass  # reported as `lost`
     cpu = meter.seconds()

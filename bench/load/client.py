@@ -104,9 +104,9 @@ class RawClient(asyncio.BufferedProtocol):
 
     async def connected(self, client_id: str, clean: bool = True) -> None:
         """Send CONNECT and wait for a CONNACK that accepts it."""
-        await self.let_in(connect_bytes(client_id, clean))
+        await self.log_in(connect_bytes(client_id, clean))
 
-    async def let_in(self, connect: bytes, seconds: float = 30.0) -> None:
+    async def log_in(self, connect: bytes, seconds: float = 30.0) -> None:
         """Like `connected`, with a pre-encoded CONNECT and a timeout."""
         self.write(connect)
         await self.received_bytes(CONNACK_BYTES, seconds)

@@ -66,7 +66,7 @@ class Publisher:
         """Connect."""
         loop = asyncio.get_running_loop()
         _, client = await loop.create_connection(lambda: RawClient(self._count), load.host, load.port)
-        await client.let_in(
+        await client.log_in(
             connect_bytes(
                 f"ingest-{os.getpid()}-{load.user_name or ''}-{number}",
                 user_name=load.user_name,

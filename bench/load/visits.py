@@ -42,7 +42,7 @@ class VisitsLoad:
     """The CA file; None without TLS."""
     certificate: str | None = None
     """The file with the client certificate and its key."""
-    patience: float = 60.0
+    timeout: float = 60.0
     """The CONNACK timeout in seconds."""
 
 
@@ -87,7 +87,7 @@ async def measure(load: VisitsLoad) -> Measured:
                 server_hostname=load.host if context else None,
             )  # fmt: skip
             try:
-                await raw.let_in(packet, load.patience)
+                await raw.log_in(packet, load.timeout)
                 waits.append(loop.time() - began_at)
             finally:
                 raw.close()

@@ -16,7 +16,7 @@ from contracts.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
 from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
-from coordinator.publishing.delaying import SpooledMessage
+from coordinator.publishing.delayed_publisher import SpooledMessage
 
 _PLAIN_HEADERS = len(encode_headers(PublishRecord("", b"")))
 _CACHED, _CACHED_BYTES = 4_096, 256  # sets of headers, and the size of each (I10)

@@ -11,7 +11,7 @@ from coordinator.services import Peer, Services
 from telemetry.node.event_loop import Periodic
 from telemetry.node.system_topics import SystemPublisher
 
-Living = Callable[[], frozenset[str] | None]
+LiveNodes = Callable[[], frozenset[str] | None]
 """The ids of the running nodes; None while they are unknown."""
 
 
@@ -23,11 +23,11 @@ class NodeList(Periodic):
         node: str,
         interval: float,
         services: Services,
-        living: Living,
+        live_nodes: LiveNodes,
         publish: Callable[[InboundMessage], None],
     ) -> None:
         super().__init__(interval, self._publish)
-        self._node, self._services, self._living = node, services, living
+        self._node, self._services, self._live_nodes = node, services, live_nodes
         self._publisher = SystemPublisher(node, publish, retain=True)
         services.on_open(self._opened)
 
@@ -36,5 +36,5 @@ class NodeList(Periodic):
 
     def _publish(self) -> None:
         if self.is_running and not self._publisher.unsettled_bytes:
-            nodes = {self._node, *self._services.peers, *(self._living() or ())}
+            nodes = {self._node, *self._services.peers, *(self._live_nodes() or ())}
             self._publisher.publish(BROKERS, ",".join(sorted(nodes)).encode())

@@ -7,7 +7,7 @@ import time
 from prometheus_client import Histogram
 
 from contracts.state_record import Latency, RouterSeen, percentile
-from coordinator.publishing.probing import Prober
+from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from telemetry.counters import Counters
 from telemetry.health import Failure

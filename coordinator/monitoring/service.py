@@ -9,7 +9,7 @@ from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
 from contracts.state_record import COORDINATOR
 from coordinator.context import CoordinatorContext
 from coordinator.monitoring.checks import KafkaCheck, StoreCheck
-from coordinator.monitoring.node_list import Living, NodeList
+from coordinator.monitoring.node_list import LiveNodes, NodeList
 from coordinator.monitoring.router_status import router_failure, router_indicators
 from coordinator.monitoring.trace_switches import TraceSwitches
 from coordinator.publishing.service import PublishingService
@@ -32,7 +32,7 @@ class MonitoringService:
         subscriptions: SubscriptionService,
         retained: RetainedService,
         publishing: PublishingService,
-        living: Living,
+        live_nodes: LiveNodes,
         essential_topics: Sequence[str],
         checks: Mapping[str, Check],
     ) -> None:
@@ -68,7 +68,9 @@ class MonitoringService:
             publish=publishing.publish,
             stalled_for=lambda: appender.stalled_for,
         )
-        self._node_list = NodeList(context.node, config.sys_interval, services, living, publishing.publish)
+        self._node_list = NodeList(
+            context.node, config.sys_interval, services, live_nodes, publishing.publish
+        )
         switches = TraceSwitches(services, counters)
         self._traces = LogReader(context.kafka, "traces", switches.take, loop=asyncio.get_running_loop())
         services.on_query(GetCoordinatorStatus, self._answer_status)

@@ -20,7 +20,7 @@ from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
 from contracts.will_record import WILL
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delaying import DelayedPublisher, DelayedSlot, SpooledMessage
+from coordinator.publishing.delayed_publisher import DelayedPublisher, DelayedSlot, SpooledMessage
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders
 from kafkaio import KafkaError, Message

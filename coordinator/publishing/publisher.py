@@ -20,7 +20,7 @@ from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.record_sizes import record_bytes, room_for_routes
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.batch_publisher import Prepared, retained_headers
-from coordinator.publishing.delaying import DelayedPublisher
+from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
 from coordinator.retained.writing import RetainedWriter

@@ -12,14 +12,14 @@ from contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds
 from contracts.ordering import TopicPartitioner
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import DelayedPublisher
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.publishing.end_offsets import EndOffsets
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions
-from coordinator.publishing.probing import Prober
+from coordinator.publishing.prober import Prober
 from coordinator.publishing.publisher import Publisher
 from coordinator.publishing.qos2_recovery import Qos2Recovery
 from coordinator.publishing.router_view import RouterView

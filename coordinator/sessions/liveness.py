@@ -40,7 +40,7 @@ class Liveness:
         return frozenset(node for node, _ in self._leases.holders)
 
     @property
-    def living(self) -> frozenset[str] | None:
+    def live_nodes(self) -> frozenset[str] | None:
         """`members` and `edges`; None until this node has joined."""
         return None if self.members is None else self.members | self.edges
 

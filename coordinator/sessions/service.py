@@ -1,4 +1,4 @@
-"""The facade of the session owner and the share dispatcher, which share one view of the living nodes."""
+"""The facade of the session owner and the share dispatcher, which share one view of the live nodes."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.auto_subscribe import subscriptions_for
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
@@ -28,7 +28,7 @@ from telemetry.stall_watchdog import StallWatchdog
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
-    from edge.gateway.access.retried import RetriedAccess
+    from edge.gateway.access.retried_access import RetriedAccess
 
 _CONNECTION_BYTES = 4_096  # approximate memory of a connection without its backlog and will
 

@@ -21,8 +21,8 @@ from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.service import Sessions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.tracing.tracing import Tracing
 from telemetry.announcements import announce
 from telemetry.node.indicators import Indicators
@@ -30,7 +30,7 @@ from telemetry.stall_watchdog import StallWatchdog, freeze_limit
 
 if TYPE_CHECKING:
     from edge.gateway.access.access import Access
-    from edge.gateway.access.retried import RetriedAccess
+    from edge.gateway.access.retried_access import RetriedAccess
 
 
 class Edge:
@@ -143,7 +143,7 @@ class Edge:
         if not config.asks_who:
             return None
         from edge.gateway.access.access import open_access
-        from edge.gateway.access.retried import RetriedAccess
+        from edge.gateway.access.retried_access import RetriedAccess
 
         url = None if config.database is None else config.database.get_secret_value()
         arguments = (

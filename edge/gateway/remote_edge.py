@@ -13,7 +13,7 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.gateway import Edge
 from edge.gateway.link.downlinks import skip_to_ends
-from edge.gateway.link.joining import check_cluster, check_edge_access, duplicate_node, edge_downlinks
+from edge.gateway.link.join_checks import check_cluster, check_edge_access, duplicate_node, edge_downlinks
 from edge.gateway.link.lease import Lease
 from edge.gateway.link.remote import RemoteLink, Superseded
 from edge.gateway.link.tuning import producer_settings

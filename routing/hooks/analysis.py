@@ -56,7 +56,7 @@ def parse(spark: SparkSession, sql: Statement) -> Plan:
     try:
         return _session(spark).sessionState().sqlParser().parsePlan(sql.text)
     except PySparkException as error:
-        raise HooksError(said_of(sql.place, error)) from None
+        raise HooksError(describe_error(sql.location, error)) from None
 
 
 def dataframe(spark: SparkSession, plan: Plan) -> DataFrame:
@@ -102,12 +102,12 @@ def attributes(plan: Plan) -> dict[str, list[int]]:
     return found
 
 
-def said_of(place: str, error: PySparkException) -> str:
+def describe_error(location: str, error: PySparkException) -> str:
     """A one-line error message with the location and Spark's reason."""
     text = str(error)
     line = _LINE.search(text)
     first = text.strip().splitlines()[0].split("; line ")[0][:_LIMIT]
-    return f"{place}{f', line {line[1]}' if line else ''}: {first}"
+    return f"{location}{f', line {line[1]}' if line else ''}: {first}"
 
 
 def _session(spark: SparkSession) -> Any:

@@ -18,7 +18,7 @@ class Statement:
     """SQL text and its location, for error messages."""
 
     text: str
-    place: str
+    location: str
     """Its file, or its entry in the configuration."""
 
 
@@ -43,7 +43,7 @@ class Lookup:
 class Transformation:
     """A step applied to every message: SQL or a function."""
 
-    place: str
+    location: str
     """Its entry in the configuration."""
     sql: Statement | None = None
     function: str | None = None
@@ -99,59 +99,59 @@ def read_configuration(file: Path) -> HooksConfiguration:
 class _Entry:
     """A TOML table with type-checked access to its keys."""
 
-    def __init__(self, place: str, content: Any) -> None:
+    def __init__(self, location: str, content: Any) -> None:
         if not isinstance(content, dict):
-            raise HooksError(f"{place}: expected a table of settings")
-        self.place = place
+            raise HooksError(f"{location}: expected a table of settings")
+        self.location = location
         self._content = content
 
     def only(self, *known: str) -> None:
         if unknown := sorted(self._content.keys() - set(known)):
-            raise HooksError(f"{self.place}: unknown key {unknown[0]}; valid keys are {', '.join(known)}")
+            raise HooksError(f"{self.location}: unknown key {unknown[0]}; valid keys are {', '.join(known)}")
 
     def text(self, name: str) -> str | None:
         value = self._content.get(name)
         if value is not None and (not isinstance(value, str) or not value.strip()):
-            raise HooksError(f"{self.place}: {name} must be a non-empty string")
+            raise HooksError(f"{self.location}: {name} must be a non-empty string")
         return value
 
     def needed_text(self, name: str) -> str:
         if (value := self.text(name)) is None:
-            raise HooksError(f"{self.place}: {name} is missing")
+            raise HooksError(f"{self.location}: {name} is missing")
         return value
 
     def number(self, name: str, highest: int) -> int:
         value = self._content.get(name)
         if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= highest:
-            raise HooksError(f"{self.place}: {name} must be a number from 1 to {highest}")
+            raise HooksError(f"{self.location}: {name} must be a number from 1 to {highest}")
         return value
 
     def texts(self, name: str) -> tuple[str, ...]:
         value = self._content.get(name)
         if not isinstance(value, list) or not value or not all(isinstance(one, str) for one in value):
-            raise HooksError(f"{self.place}: {name} must be a non-empty list of strings")
+            raise HooksError(f"{self.location}: {name} must be a non-empty list of strings")
         return tuple(value)
 
     def options(self, name: str) -> dict[str, str]:
         value = self._content.get(name, {})
         if not isinstance(value, dict):
-            raise HooksError(f"{self.place}: {name} must be a table")
+            raise HooksError(f"{self.location}: {name} must be a table")
         return {key: str(one).lower() if isinstance(one, bool) else str(one) for key, one in value.items()}
 
     def statement(self, folder: Path) -> Statement | None:
         """The statement in `sql`, or in the file named by `file`."""
         text, name = self.text("sql"), self.text("file")
         if text is not None and name is not None:
-            raise HooksError(f"{self.place}: both sql and file are set; remove one")
+            raise HooksError(f"{self.location}: both sql and file are set; remove one")
         if name is not None:
             return Statement(_text(folder / name), str(folder / name))
-        return None if text is None else Statement(text, f"{self.place}.sql")
+        return None if text is None else Statement(text, f"{self.location}.sql")
 
 
 def _lookup(entry: _Entry, name: str) -> Lookup:
     entry.only("format", "path", "schema", "key", "options")
     if not name.isidentifier() or name.lower() == "messages":
-        raise HooksError(f"{entry.place}: invalid name; use letters, digits and _ (messages is reserved)")
+        raise HooksError(f"{entry.location}: invalid name; use letters, digits and _ (messages is reserved)")
     return Lookup(
         name,
         entry.needed_text("format"),
@@ -166,15 +166,15 @@ def _transformation(entry: _Entry, folder: Path) -> Transformation:
     entry.only("sql", "file", "function")
     sql, function = entry.statement(folder), entry.text("function")
     if (sql is None) == (function is None):
-        raise HooksError(f"{entry.place}: set exactly one of sql, file and function")
-    return Transformation(entry.place, sql, function)
+        raise HooksError(f"{entry.location}: set exactly one of sql, file and function")
+    return Transformation(entry.location, sql, function)
 
 
 def _rule(entry: _Entry, folder: Path) -> Rule:
     entry.only("name", "number", "sql", "file", "kafka_topic")
     name, number = entry.needed_text("name"), entry.number("number", MAX_RULES)
     if (sql := entry.statement(folder)) is None:
-        raise HooksError(f"{entry.place}: set sql or file")
+        raise HooksError(f"{entry.location}: set sql or file")
     return Rule(name, number, sql, entry.text("kafka_topic"))
 
 

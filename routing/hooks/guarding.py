@@ -37,13 +37,13 @@ _CHANGING = {
 _RAISING = {"RaiseError", "AssertTrue"}
 
 
-def guarded(before: DataFrame, after: DataFrame, place: str) -> DataFrame:
+def guarded(before: DataFrame, after: DataFrame, location: str) -> DataFrame:
     """Validate a hook's plan and add the bypass to its filters.
 
     Args:
         before: The hook's input.
         after: Its output.
-        place: Its location, for errors.
+        location: Its location, for errors.
 
     Raises:
         HooksError: The plan has an unsupported operator or expression.
@@ -54,9 +54,11 @@ def guarded(before: DataFrame, after: DataFrame, place: str) -> DataFrame:
     if attributes(plan).get(SOURCE) != source:
         # Python operators assign new expression ids. Report that cause instead of the symptom.
         if any(_runs_python(name) for name in _operators(plan)):
-            raise HooksError(f"{place}: it {_PYTHON}")
-        raise HooksError(f"{place}: the column {SOURCE} is missing or was changed; pass it through unchanged")
-    return dataframe(spark, _Guard(before, place, source[0]).rebuilt(plan))
+            raise HooksError(f"{location}: it {_PYTHON}")
+        raise HooksError(
+            f"{location}: the column {SOURCE} is missing or was changed; pass it through unchanged"
+        )
+    return dataframe(spark, _Guard(before, location, source[0]).rebuilt(plan))
 
 
 def functions_of(expression: object) -> Iterator[str]:
@@ -66,7 +68,7 @@ def functions_of(expression: object) -> Iterator[str]:
         yield from functions_of(child)
 
 
-def refuse_functions(expression: object, place: str) -> None:
+def reject_functions(expression: object, location: str) -> None:
     """Validate an analyzed expression.
 
     Raises:
@@ -74,21 +76,21 @@ def refuse_functions(expression: object, place: str) -> None:
     """
     for name in functions_of(expression):
         if name.startswith("Python"):
-            raise HooksError(f"{place}: it {_PYTHON}")
+            raise HooksError(f"{location}: it {_PYTHON}")
         if name.endswith("Subquery") or name in ("Exists", "ListQuery"):
-            raise HooksError(f"{place}: it has a subquery; join a lookup with LEFT JOIN instead")
+            raise HooksError(f"{location}: it has a subquery; join a lookup with LEFT JOIN instead")
         if name in _RAISING:
             raise HooksError(
-                f"{place}: it raises an error, which would stop the router; filter with WHERE instead"
+                f"{location}: it raises an error, which would stop the router; filter with WHERE instead"
             )
         if name in _CHANGING:
             raise HooksError(
-                f"{place}: it uses the current time, which differs when a message is routed again after a "
+                f"{location}: it uses the current time, which differs when a message is routed again after a "
                 "crash; use received_at"
             )
     if not expression.deterministic():  # type: ignore[attr-defined]
         raise HooksError(
-            f"{place}: it is nondeterministic, so a message that is routed again after a crash would "
+            f"{location}: it is nondeterministic, so a message that is routed again after a crash would "
             "differ; remove rand, uuid and similar functions"
         )
 
@@ -106,9 +108,9 @@ def _runs_python(operator: str) -> bool:
 class _Guard:
     """Walks a hook's plan from its output down to its input."""
 
-    def __init__(self, before: DataFrame, place: str, source: int) -> None:
+    def __init__(self, before: DataFrame, location: str, source: int) -> None:
         self._spark = before.sparkSession
-        self._place = place
+        self._location = location
         self._source = source
         self._ends_at = analyzed(before).canonicalized()
 
@@ -119,36 +121,36 @@ class _Guard:
         name = kind(plan)
         if name != "View":  # a view's expressions are checked in its child
             for expression in members(plan.expressions()):
-                refuse_functions(expression, self._place)
+                reject_functions(expression, self._location)
         if name == "Join":
             left, right = self.rebuilt_side(plan), plan.right()
             return plan.withNewChildren(sequence(self._spark, [left, right]))
         if name == "Filter":
             return self._filter(plan)
         if name not in _PLAIN:
-            raise HooksError(f"{self._place}: it {self._reason(name)}")
+            raise HooksError(f"{self._location}: it {self._reason(name)}")
         return plan.withNewChildren(sequence(self._spark, [self.rebuilt(plan.children().apply(0))]))
 
     def rebuilt_side(self, join: Plan) -> Plan:
         """Validate a join and rebuild its left side, which must be the messages."""
         if not str(join.joinType().toString()) == "LeftOuter":
             raise HooksError(
-                f"{self._place}: it has a join that is not LEFT JOIN; messages without a match would be lost, probes "
-                "too: use LEFT JOIN, then WHERE"
+                f"{self._location}: it has a join that is not LEFT JOIN; messages without a match would be lost, "
+                "probes too: use LEFT JOIN, then WHERE"
             )
         if join.right().isStreaming():
             raise HooksError(
-                f"{self._place}: it joins messages with messages; only static lookups can be joined"
+                f"{self._location}: it joins messages with messages; only static lookups can be joined"
             )
         if self._source not in [number for numbers in attributes(join.left()).values() for number in numbers]:
-            raise HooksError(f"{self._place}: messages must be on the left side of a LEFT JOIN")
+            raise HooksError(f"{self._location}: messages must be on the left side of a LEFT JOIN")
         return self.rebuilt(join.left())
 
     def _filter(self, plan: Plan) -> Plan:
         child = self.rebuilt(plan.child())
         found = [one for one in members(plan.child().output()) if one.exprId().id() == self._source]
         if not found:
-            raise HooksError(f"{self._place}: a filter comes after {SOURCE} was dropped; keep that column")
+            raise HooksError(f"{self._location}: a filter comes after {SOURCE} was dropped; keep that column")
         jvm = self._spark._jvm
         expressions = jvm.org.apache.spark.sql.catalyst.expressions  # type: ignore[union-attr]
         at = found[0].dataType().fieldIndex("passes_by")

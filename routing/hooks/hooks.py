@@ -17,7 +17,7 @@ from contracts.record_sizes import (
 from routing.columns.headers import HEADERS_DDL
 from routing.columns.offsets import before_offsets
 from routing.errors import HooksError
-from routing.hooks.analysis import lenient, said_of
+from routing.hooks.analysis import describe_error, lenient
 from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
 from routing.hooks.messages import as_messages, as_publishes
 from routing.hooks.rules import apply_rules
@@ -118,7 +118,7 @@ class Hooks:
                 counted = load_lookup(empty, lookup).groupBy(*lookup.key).agg(F.count("*").alias("rows"))
                 twice = counted.where("rows > 1").first()
             except PySparkException as error:
-                raise HooksError(said_of(f"lookup {lookup.name}", error)) from None
+                raise HooksError(describe_error(f"lookup {lookup.name}", error)) from None
             if twice is not None:
                 key = ", ".join(map(str, twice[:-1]))
                 raise HooksError(f"lookup {lookup.name}: it has several rows for {key}; choose a unique key")

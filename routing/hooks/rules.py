@@ -21,9 +21,9 @@ from contracts.record_sizes import (
 from contracts.route_table import KAFKA
 from contracts.routed_record import RULE_STRIDE, RULES
 from routing.errors import HooksError
-from routing.hooks.analysis import analyzed, column, kind, members, parse, said_of
+from routing.hooks.analysis import analyzed, column, describe_error, kind, members, parse
 from routing.hooks.configuration import Rule
-from routing.hooks.guarding import refuse_functions
+from routing.hooks.guarding import reject_functions
 from routing.hooks.messages import SOURCE, WRITABLE, is_topic, matching_hits, with_properties
 from routing.transforms.publishes import has_room
 
@@ -82,7 +82,7 @@ def _derived(messages: DataFrame, rule: Rule) -> Column:
         kind_ = field.dataType.simpleString()
         if kind_ != WRITABLE[field.name] and not (field.name == "payload" and kind_ == "string"):
             raise HooksError(
-                f"{rule.sql.place}: {field.name} is of type {kind_}; make it {WRITABLE[field.name]}"
+                f"{rule.sql.location}: {field.name} is of type {kind_}; make it {WRITABLE[field.name]}"
             )
     topic = selected["topic"]
     headers = source["headers"]
@@ -103,38 +103,38 @@ def _derived(messages: DataFrame, rule: Rule) -> Column:
 
 def _parts(messages: DataFrame, rule: Rule) -> tuple[dict[str, Column], Column]:
     """A rule's selected columns by name, and its condition."""
-    spark, place = messages.sparkSession, rule.sql.place
+    spark, location = messages.sparkSession, rule.sql.location
     plan = parse(spark, rule.sql)
     if kind(plan) != "Project":
-        raise HooksError(f"{place}: {_FORM}")
+        raise HooksError(f"{location}: {_FORM}")
     below, condition = plan.child(), F.lit(True)
     if kind(below) == "Filter":
         below, condition = below.child(), column(spark, below.condition())
     if kind(below) != "UnresolvedRelation" or below.name().lower() != "messages":
-        raise HooksError(f"{place}: a rule reads messages and nothing else; {_FORM}")
+        raise HooksError(f"{location}: a rule reads messages and nothing else; {_FORM}")
     selected = {}
     for expression in members(plan.projectList()):
         one = column(spark, expression)
         try:
             frame = messages.select(one)
         except PySparkException as error:
-            raise HooksError(said_of(place, error)) from None
+            raise HooksError(describe_error(location, error)) from None
         if len(frame.columns) != 1 or frame.columns[0] not in WRITABLE:
-            raise HooksError(f"{place}: a rule selects {', '.join(WRITABLE)} and nothing else; {_FORM}")
-        _validate(frame, place)
+            raise HooksError(f"{location}: a rule selects {', '.join(WRITABLE)} and nothing else; {_FORM}")
+        _validate(frame, location)
         selected[frame.columns[0]] = one
     try:
-        _validate(messages.where(condition), place)
+        _validate(messages.where(condition), location)
     except PySparkException as error:
-        raise HooksError(said_of(place, error)) from None
+        raise HooksError(describe_error(location, error)) from None
     if "topic" not in selected:
-        raise HooksError(f"{place}: a rule needs a topic; {_FORM}")
+        raise HooksError(f"{location}: a rule needs a topic; {_FORM}")
     return selected, condition
 
 
-def _validate(frame: DataFrame, place: str) -> None:
+def _validate(frame: DataFrame, location: str) -> None:
     plan: Any = analyzed(frame)
     if kind(plan) not in ("Project", "Filter"):
-        raise HooksError(f"{place}: a rule must produce at most one row per message; {_FORM}")
+        raise HooksError(f"{location}: a rule must produce at most one row per message; {_FORM}")
     for expression in members(plan.expressions()):
-        refuse_functions(expression, place)
+        reject_functions(expression, location)

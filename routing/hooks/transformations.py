@@ -15,11 +15,11 @@ from routing.hooks.analysis import (
     analyzed,
     attributes,
     dataframe,
+    describe_error,
     kind,
     members,
     named,
     parse,
-    said_of,
     sequence,
 )
 from routing.hooks.configuration import Lookup, Statement, Transformation
@@ -48,7 +48,7 @@ def load_lookup(frame: DataFrame, lookup: Lookup) -> DataFrame:
         table = reader.load(lookup.path) if lookup.path is not None else reader.load()
         table.select(*lookup.key)
     except PySparkException as error:
-        raise HooksError(said_of(f"lookup {lookup.name}", error)) from None
+        raise HooksError(describe_error(f"lookup {lookup.name}", error)) from None
     return F.broadcast(table)
 
 
@@ -63,18 +63,18 @@ def transform(
     Raises:
         HooksError: The transformation is invalid or unsupported.
     """
-    place = transformation.place
+    location = transformation.location
     with named({MESSAGES: messages, **lookups}):
         try:
             if transformation.sql is not None:
-                place = transformation.sql.place
+                location = transformation.sql.location
                 after = _selected(messages, transformation.sql)
             else:
-                after = _called(messages, str(transformation.function), place)
+                after = _called(messages, str(transformation.function), location)
         except PySparkException as error:
-            raise HooksError(said_of(place, error)) from None
-    after = guarded(messages, after, place)
-    return after, _changed(messages, after, place)
+            raise HooksError(describe_error(location, error)) from None
+    after = guarded(messages, after, location)
+    return after, _changed(messages, after, location)
 
 
 def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
@@ -82,7 +82,7 @@ def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
     spark = messages.sparkSession
     plan = parse(spark, sql)
     if kind(plan) != "Project":
-        raise HooksError(f"{sql.place}: {_FORM}")
+        raise HooksError(f"{sql.location}: {_FORM}")
     frame = dataframe(spark, plan)
     if SOURCE in frame.columns:
         return frame
@@ -92,20 +92,20 @@ def _selected(messages: DataFrame, sql: Statement) -> DataFrame:
     return dataframe(spark, jvm.org.apache.spark.sql.catalyst.plans.logical.Project(columns, plan.child()))
 
 
-def _called(messages: DataFrame, name: str, place: str) -> DataFrame:
-    function = load_function(name, place)
+def _called(messages: DataFrame, name: str, location: str) -> DataFrame:
+    function = load_function(name, location)
     try:
         after = function(messages)
     except PySparkException:
         raise
     except Exception as error:  # the user's code
-        raise HooksError(f"{place}: {name} raised {error!r}") from error
+        raise HooksError(f"{location}: {name} raised {error!r}") from error
     if not isinstance(after, DataFrame):
-        raise HooksError(f"{place}: {name} returned {type(after).__name__}; return a DataFrame")
+        raise HooksError(f"{location}: {name} returned {type(after).__name__}; return a DataFrame")
     return after
 
 
-def load_function(name: str, place: str) -> Callable[[DataFrame], object]:
+def load_function(name: str, location: str) -> Callable[[DataFrame], object]:
     """Import `package.module:function`.
 
     Raises:
@@ -116,15 +116,15 @@ def load_function(name: str, place: str) -> Callable[[DataFrame], object]:
         found = getattr(importlib.import_module(module), function)
     except Exception as error:  # importing runs the user's code
         raise HooksError(
-            f"{place}: {name} cannot be imported ({error}); write package.module:function, and put the package on "
+            f"{location}: {name} cannot be imported ({error}); write package.module:function, and put the package on "
             "PYTHONPATH or into --py-files"
         ) from None
     if not callable(found):
-        raise HooksError(f"{place}: {name} is not a function")
+        raise HooksError(f"{location}: {name} is not a function")
     return found  # type: ignore[no-any-return]
 
 
-def _changed(before: DataFrame, after: DataFrame, place: str) -> frozenset[str]:
+def _changed(before: DataFrame, after: DataFrame, location: str) -> frozenset[str]:
     """Validate the output columns and return the names of those that changed."""
     old, new = attributes(analyzed(before)), attributes(analyzed(after))
     types = {field.name: field.dataType.simpleString() for field in after.schema.fields}
@@ -133,16 +133,16 @@ def _changed(before: DataFrame, after: DataFrame, place: str) -> frozenset[str]:
         numbers = new.get(name, old[name])
         if len(numbers) > 1:
             raise HooksError(
-                f"{place}: it selects {name} twice; exclude the original with SELECT * EXCEPT ({name})"
+                f"{location}: it selects {name} twice; exclude the original with SELECT * EXCEPT ({name})"
             )
         if numbers == old[name]:
             continue
         if types[name] != wanted and not (name == "payload" and types[name] == "string"):
-            raise HooksError(f"{place}: {name} is of type {types[name]}; make it {wanted}")
+            raise HooksError(f"{location}: {name} is of type {types[name]}; make it {wanted}")
         changed.add(name)
     for name in old.keys() - WRITABLE.keys() - {SOURCE}:
         if name in new and new[name] != old[name]:
             raise HooksError(
-                f"{place}: {name} cannot be changed, only {', '.join(WRITABLE)}; give it another name"
+                f"{location}: {name} cannot be changed, only {', '.join(WRITABLE)}; give it another name"
             )
     return frozenset(changed)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from tests.conformance.gathering import ROOT, Shown
+from tests.conformance.collection import ROOT, Shown
 from tests.conformance.statements import EDITIONS, Statement
 
 PATH = ROOT / "docs" / "conformance.md"

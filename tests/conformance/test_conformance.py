@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.conformance.collection import Shown, gather
 from tests.conformance.document import PATH, document
-from tests.conformance.gathering import Shown, gather
 from tests.conformance.statements import Statement, read_pending, read_statements
 
 

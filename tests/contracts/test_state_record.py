@@ -21,7 +21,7 @@ from contracts.state_record import (
     RouterState,
     SinkState,
     percentile,
-    silent_after,
+    unresponsive_after,
 )
 
 GATEWAY = GatewayState(
@@ -119,8 +119,8 @@ def test_arbitrary_bytes_do_not_crash_the_decoder(value: bytes) -> None:
 
 
 def test_a_node_is_unresponsive_after_missed_intervals() -> None:
-    assert silent_after(GATEWAY) == 18.0
-    assert silent_after(replace(ROUTER, interval_s=60.0)) == 183.0
+    assert unresponsive_after(GATEWAY) == 18.0
+    assert unresponsive_after(replace(ROUTER, interval_s=60.0)) == 183.0
 
 
 def test_percentiles() -> None:

@@ -16,7 +16,7 @@ from kafkaio.reader import LogReader
 from kafkaio.tail import LogTail
 from tests.kafkaio.mock_cluster import MockCluster
 
-PATIENCE = 60
+TIMEOUT = 60
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def test_a_topic_that_was_unknown_is_found_by_the_same_client(brokers):
         brokers.fail_topic("t", 0)
         return False
 
-    with Offsets(brokers.bootstrap, timeout=PATIENCE, is_cancelled=appear) as offsets:
+    with Offsets(brokers.bootstrap, timeout=TIMEOUT, is_cancelled=appear) as offsets:
         assert offsets.end("t") == 5
 
 
@@ -104,19 +104,19 @@ def test_all_clients_follow_a_new_leader(brokers, fault):
     reader = LogReader(kafka, "t", lambda batch: [seen.put(record.offset()) for record in batch.records])
     reader.start([TopicPartition("t", 0, 4)])
     with (
-        Offsets(kafka, timeout=PATIENCE, is_cancelled=retried.set) as offsets,
-        RangeReader(kafka, timeout=PATIENCE) as ranges,
+        Offsets(kafka, timeout=TIMEOUT, is_cancelled=retried.set) as offsets,
+        RangeReader(kafka, timeout=TIMEOUT) as ranges,
         ThreadPoolExecutor() as pool,
     ):
-        assert (seen.get(timeout=PATIENCE), offsets.end("t"), len(ranges.latest("t", 0, 0, 5))) == (4, 5, 3)
+        assert (seen.get(timeout=TIMEOUT), offsets.end("t"), len(ranges.latest("t", 0, 0, 5))) == (4, 5, 3)
         fault(brokers, 1)
         end, latest = pool.submit(offsets.end, "t"), pool.submit(ranges.latest, "t", 0, 0, 6)
-        assert retried.wait(PATIENCE)
+        assert retried.wait(TIMEOUT)
         brokers.elect("t", 2)
         assert end.result() == 5
         brokers.write("t", [(b"a", b"5")])
         assert offsets_of(latest.result()) == [3, 4, 5]
-        assert seen.get(timeout=PATIENCE) == 5
+        assert seen.get(timeout=TIMEOUT) == 5
     reader.stop()
 
 
@@ -126,7 +126,7 @@ async def test_a_failing_callback_ends_the_reader_loudly(brokers, thread_errors,
         brokers.bootstrap, "t", lambda _: 1 / 0, loop=asyncio.get_running_loop() if in_loop else None
     )
     reader.start([TopicPartition("t", 0, 0)])
-    assert await asyncio.to_thread(thread_errors.get, timeout=PATIENCE) is reader.failure
+    assert await asyncio.to_thread(thread_errors.get, timeout=TIMEOUT) is reader.failure
     assert isinstance(reader.failure, ZeroDivisionError)
     reader.stop()
 
@@ -139,7 +139,7 @@ async def test_a_tail_loads_compacted_and_then_follows_every_record(brokers):
     brokers.write("t", [(b"a", b"5"), (b"a", b"6")])
     tail.when_reached({0: 7, 1: 0}, reached.set)
     tail.start()
-    await asyncio.wait_for(reached.wait(), PATIENCE)
+    await asyncio.wait_for(reached.wait(), TIMEOUT)
     tail.stop()
     assert offsets_of(taken) == [2, 3, 4, 5, 6]
 
@@ -155,5 +155,5 @@ async def test_loading_in_windows_skips_nothing(brokers, monkeypatch):
 async def test_a_tail_beyond_the_end_of_its_log_fails(brokers, thread_errors):
     tail = LogTail(brokers.bootstrap, "t", {0: 9, 1: 0}, lambda _: None)
     tail.start()
-    assert isinstance(await asyncio.to_thread(thread_errors.get, timeout=PATIENCE), OffsetsRewoundError)
+    assert isinstance(await asyncio.to_thread(thread_errors.get, timeout=TIMEOUT), OffsetsRewoundError)
     tail.stop()

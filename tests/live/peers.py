@@ -17,7 +17,7 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 
 V3_1, V3_1_1, V5 = ProtocolVersion.V3_1, ProtocolVersion.V3_1_1, ProtocolVersion.V5
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """The timeout in seconds; generous, since only a failing test reaches it."""
 
 T = TypeVar("T")
@@ -70,7 +70,7 @@ class Peer:
         content = payload.encode() if isinstance(payload, str) else payload
         return await within(self.client.publish(topic, content, qos, **fields))
 
-    async def take(self, count: int = 1, seconds: float = PATIENCE) -> list[Publish]:
+    async def take(self, count: int = 1, seconds: float = TIMEOUT) -> list[Publish]:
         """Wait for `count` messages and remove them from the inbox."""
         try:
             async with asyncio.timeout(seconds):
@@ -86,11 +86,11 @@ class Peer:
             self._came.clear()
             await self._came.wait()
 
-    async def payloads(self, count: int = 1, seconds: float = PATIENCE) -> list[str]:
+    async def payloads(self, count: int = 1, seconds: float = TIMEOUT) -> list[str]:
         """The payloads of the next `count` messages."""
         return [message.payload.decode() for message in await self.take(count, seconds)]
 
-    async def payloads_until(self, last: str, seconds: float = PATIENCE) -> list[str]:
+    async def payloads_until(self, last: str, seconds: float = TIMEOUT) -> list[str]:
         """The payloads that arrive before `last`."""
         came: list[str] = []
         async with asyncio.timeout(seconds):
@@ -103,13 +103,13 @@ class Peer:
         self._came.set()
 
 
-async def within(awaitable: Awaitable[T], seconds: float = PATIENCE) -> T:
+async def within(awaitable: Awaitable[T], seconds: float = TIMEOUT) -> T:
     """Await with a timeout."""
     async with asyncio.timeout(seconds):
         return await awaitable
 
 
-async def eventually(holds: Callable[[], bool], what: str, seconds: float = PATIENCE) -> None:
+async def eventually(holds: Callable[[], bool], what: str, seconds: float = TIMEOUT) -> None:
     """Poll an external condition for which there is no event."""
     deadline = asyncio.get_running_loop().time() + seconds
     while not holds():

@@ -14,7 +14,7 @@ from edge.mqtt.packets import Connect, Packet
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 """The timeout in seconds; generous, since only a failing test reaches it."""
 _numbers = itertools.count(1)
 _PINGREQ, _PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")
@@ -38,7 +38,7 @@ class Raw:
             what = bytes.fromhex(what)
         self.writer.write(what if isinstance(what, bytes) else write_packet(what, self.version))
 
-    async def packet(self, seconds: float = PATIENCE) -> bytes:
+    async def packet(self, seconds: float = TIMEOUT) -> bytes:
         """The next packet, whole; empty when the connection has ended."""
         async with asyncio.timeout(seconds):
             try:
@@ -55,7 +55,7 @@ class Raw:
             except (asyncio.IncompleteReadError, ConnectionError):
                 return b""
 
-    async def until_end(self, seconds: float = PATIENCE) -> bytes:
+    async def until_end(self, seconds: float = TIMEOUT) -> bytes:
         """Read until the gateway closes the connection."""
         async with asyncio.timeout(seconds):
             return b"".join([packet async for packet in self._packets(seconds)])

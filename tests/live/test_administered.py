@@ -21,7 +21,7 @@ from identity.database import open_database
 from identity.roles import Role
 from stores import open_store
 from tests.live.conftest import Connecting
-from tests.live.peers import PATIENCE, Peer
+from tests.live.peers import TIMEOUT, Peer
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
 
@@ -46,7 +46,7 @@ class Operator:
 
     async def until(self, holds: Callable[[Any], bool], path: str, **params: str) -> dict[str, Any]:
         """Poll a path until the response satisfies `holds`."""
-        async with asyncio.timeout(2 * PATIENCE):
+        async with asyncio.timeout(2 * TIMEOUT):
             while True:
                 answer = await self.ask("GET", path, params=params)
                 if holds(answer):

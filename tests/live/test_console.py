@@ -14,12 +14,12 @@ from playwright.sync_api import Browser, expect
 
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
-from bench.browser import PATIENCE_MS
+from bench.browser import TIMEOUT_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
-expect.set_options(timeout=PATIENCE_MS)
+expect.set_options(timeout=TIMEOUT_MS)
 
 _TRAFFIC = 40
 """Messages between two checks of the chart."""
@@ -176,7 +176,7 @@ def test_the_chart_updates(ann: Visitor, stack: Stack, unique: Callable[[str], s
     try:
         for number in itertools.count():  # the test's timeout ends this
             for _ in range(_TRAFFIC):
-                client.publish(unique("t"), str(number), qos=1).wait_for_publish(PATIENCE_MS / 1000)
+                client.publish(unique("t"), str(number), qos=1).wait_for_publish(TIMEOUT_MS / 1000)
             shown = re.search(r"[\d.,]+", figure.inner_text())
             if shown and float(shown[0].replace(",", "")) > 0 and chart.inner_html() != before:
                 return

@@ -16,13 +16,13 @@ from admin.console.navigation import MENU
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from bench.browser import PATIENCE_MS
+from bench.browser import TIMEOUT_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 from tests.stores.servers import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
-expect.set_options(timeout=PATIENCE_MS)
+expect.set_options(timeout=TIMEOUT_MS)
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def _lamp(client_id: str, gateway: MqttAddress) -> paho.Client:
         told = client.publish(
             f"lamps/{client_id}/state", f'{{"on": true, "level": {number}}}', qos=1, retain=True
         )
-        told.wait_for_publish(PATIENCE_MS / 1000)
+        told.wait_for_publish(TIMEOUT_MS / 1000)
     return client
 
 
@@ -93,7 +93,7 @@ def test_trace_and_delayed_messages(
     visitor.button("Start").click()
 
     def is_traced() -> bool:  # the gateways learn of the trace through Kafka
-        lamp.publish(topic, "on", qos=1).wait_for_publish(PATIENCE_MS / 1000)
+        lamp.publish(topic, "on", qos=1).wait_for_publish(TIMEOUT_MS / 1000)
         visitor.page.wait_for_timeout(500)
         return visitor.row(f"{client_id} acknowledged it").count() > 0
 
@@ -101,7 +101,7 @@ def test_trace_and_delayed_messages(
     visitor.button("Stop").click()
     expect(visitor.page.get_by_text("The trace has ended")).to_be_visible()
 
-    lamp.publish(f"$delayed/86400/{topic}", "off", qos=1).wait_for_publish(PATIENCE_MS / 1000)
+    lamp.publish(f"$delayed/86400/{topic}", "off", qos=1).wait_for_publish(TIMEOUT_MS / 1000)
     visitor.go("/delayed")
     expect(visitor.row(topic)).to_contain_text("3 B")
     lamp.disconnect()

@@ -17,7 +17,7 @@ from paho.mqtt.enums import CallbackAPIVersion
 
 from admin.stack.gateway import MqttAddress
 from tests.live.conftest import Connecting
-from tests.live.peers import PATIENCE, within
+from tests.live.peers import TIMEOUT, within
 
 pytestmark = pytest.mark.live
 
@@ -81,10 +81,10 @@ class PahoClient:
         self.messages: list[paho.MQTTMessage] = []
         self._changed = threading.Condition()
         self._done: set[str] = set()
-        self.client.on_connect = lambda *_: self._tell("connected")
-        self.client.on_subscribe = lambda *_: self._tell("subscribed")
-        self.client.on_unsubscribe = lambda *_: self._tell("unsubscribed")
-        self.client.on_disconnect = lambda *_: self._tell("disconnected")
+        self.client.on_connect = lambda *_: self._notify("connected")
+        self.client.on_subscribe = lambda *_: self._notify("subscribed")
+        self.client.on_unsubscribe = lambda *_: self._notify("unsubscribed")
+        self.client.on_disconnect = lambda *_: self._notify("disconnected")
         self.client.on_message = lambda _client, _data, message: self._take(message)
         port = address.port if transport == "tcp" else address.websocket_port
         assert port is not None
@@ -96,13 +96,13 @@ class PahoClient:
     def wait_for(self, what: str) -> None:
         """Wait for an acknowledgement."""
         with self._changed:
-            assert self._changed.wait_for(lambda: what in self._done, PATIENCE), what
+            assert self._changed.wait_for(lambda: what in self._done, TIMEOUT), what
             self._done.discard(what)
 
     def take(self) -> paho.MQTTMessage:
         """Wait for the next message."""
         with self._changed:
-            assert self._changed.wait_for(lambda: self.messages, PATIENCE)
+            assert self._changed.wait_for(lambda: self.messages, TIMEOUT)
             return self.messages.pop(0)
 
     def close(self) -> None:
@@ -111,7 +111,7 @@ class PahoClient:
         self.wait_for("disconnected")
         self.client.loop_stop()
 
-    def _tell(self, what: str) -> None:
+    def _notify(self, what: str) -> None:
         with self._changed:
             self._done.add(what)
             self._changed.notify_all()
@@ -139,15 +139,15 @@ def test_paho(
     ):
         subscriber.client.subscribe(filter, qos)
         subscriber.wait_for("subscribed")
-        publisher.client.publish(name, f"{filter} {qos}", qos).wait_for_publish(PATIENCE)
+        publisher.client.publish(name, f"{filter} {qos}", qos).wait_for_publish(TIMEOUT)
         message = subscriber.take()
         assert (message.topic, message.payload, message.qos) == (name, f"{filter} {qos}".encode(), qos)
         subscriber.client.unsubscribe(filter)
         subscriber.wait_for("unsubscribed")
-        publisher.client.publish(name, "unwanted", 1).wait_for_publish(PATIENCE)
+        publisher.client.publish(name, "unwanted", 1).wait_for_publish(TIMEOUT)
     subscriber.client.subscribe(topic, 1)
     subscriber.wait_for("subscribed")
-    publisher.client.publish(topic, "last", 1).wait_for_publish(PATIENCE)
+    publisher.client.publish(topic, "last", 1).wait_for_publish(TIMEOUT)
     assert subscriber.take().payload == b"last"
     for client in (publisher, subscriber):
         client.close()

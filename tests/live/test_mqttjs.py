@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.peers import PATIENCE
+from tests.live.peers import TIMEOUT
 
 PROJECT = Path(__file__).with_name("mqttjs")
 
@@ -30,6 +30,6 @@ async def test_subscribe_publish_and_end_without_waiting(connect, gw1, gw2, topi
         f"mqtt://{gw1.host}:{gw1.port}" if scheme == "mqtt" else f"ws://{gw1.host}:{gw1.websocket_port}/mqtt"
     )
     command = ["node", PROJECT / "round_trip.js", url, topic, json.dumps(options)]
-    output = await asyncio.to_thread(subprocess.check_output, command, timeout=PATIENCE)
+    output = await asyncio.to_thread(subprocess.check_output, command, timeout=TIMEOUT)
     assert json.loads(output) == [["qos 0", 0], ["qos 1", 1], ["qos 2", 2]]
     assert await observer.payloads(4) == ["qos 0", "qos 1", "qos 2", "bye"]

@@ -20,7 +20,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from tests.identity.providers.tokens import signed
 from tests.live.conftest import Connecting
-from tests.live.peers import PATIENCE, V3_1_1, V5, within
+from tests.live.peers import TIMEOUT, V3_1_1, V5, within
 from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
 from tests.live.test_foreign_clients import PahoClient
@@ -64,7 +64,7 @@ def test_paho(
     )
     subscriber.client.subscribe(topic, 1)
     subscriber.wait_for("subscribed")
-    publisher.client.publish(topic, proof, 1).wait_for_publish(PATIENCE)
+    publisher.client.publish(topic, proof, 1).wait_for_publish(TIMEOUT)
     assert subscriber.take().payload == proof.encode()
     for client in (publisher, subscriber):
         client.close()

@@ -19,7 +19,7 @@ from tests.live.peers import Peer, eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
-PATIENCE = 150.0
+TIMEOUT = 150.0
 KILLED = ["spark-worker1", "spark-master", "spark-worker2"]
 """Killed in turn, until none of the original processes remains."""
 FOR_THE_STORE = 20
@@ -54,7 +54,7 @@ def forked_from(clustered: Stack) -> dict[str, list[str]]:
 async def test_executors_import_from_the_shipped_wheel(clustered: Stack) -> None:
     """The wheel, and nothing of this clone."""
     modules = {"routing.routes.daemon", "sinks.daemon"}
-    await eventually(lambda: forked_from(clustered).keys() == modules, "both jobs run Python", PATIENCE)
+    await eventually(lambda: forked_from(clustered).keys() == modules, "both jobs run Python", TIMEOUT)
     for path in forked_from(clustered).values():
         assert [one for one in path if one.endswith(".whl") and "/" not in one]
         assert str(SOURCE) not in path
@@ -73,15 +73,15 @@ async def test_delivery_survives_killing_spark_processes(
     for part in KILLED:
         restarts, is_back = clustered.kill(part), asyncio.Event()
         flow = asyncio.create_task(publish_until(publisher, f"{topic}/x", count, is_back))
-        await asyncio.to_thread(clustered.wait_restarted, part, restarts, PATIENCE)
+        await asyncio.to_thread(clustered.wait_restarted, part, restarts, TIMEOUT)
         is_back.set()
         count = await flow
         # Routing must resume after each kill.
         for subscriber in (live, persistent):
-            came[subscriber] += await subscriber.payloads(count - len(came[subscriber]), PATIENCE)
+            came[subscriber] += await subscriber.payloads(count - len(came[subscriber]), TIMEOUT)
     await publisher.publish(f"{topic}/x", "end", 2)
     for subscriber, payloads in came.items():
-        payloads += await subscriber.payloads(1, PATIENCE)
+        payloads += await subscriber.payloads(1, TIMEOUT)
         assert payloads == [*map(str, range(count)), "end"]
 
 
@@ -107,7 +107,7 @@ async def test_the_sink_runs_on_the_cluster(
     with closing(open_store(clustered.store)) as store:
         partition = partition_of(client_id.encode(), PERSISTED_PARTITIONS)
         await eventually(
-            lambda: len(store.backlog(partition, client_id).messages) == FOR_THE_STORE, "stored", PATIENCE
+            lambda: len(store.backlog(partition, client_id).messages) == FOR_THE_STORE, "stored", TIMEOUT
         )
     back = await connect(gateway, client_id=client_id, **PERSISTENT)
     assert await back.payloads(FOR_THE_STORE) == [str(number) for number in range(FOR_THE_STORE)]

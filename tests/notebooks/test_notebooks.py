@@ -24,7 +24,7 @@ SHOWN = {
     "06_alerts": "alerts/san-francisco",
 }
 """Text that appears in a notebook's output only if it succeeded."""
-PATIENCE = 240
+TIMEOUT = 240
 """Seconds for one cell on a busy machine."""
 
 # Jupyter's own client uses what its libraries deprecate.
@@ -46,7 +46,7 @@ def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path / "ipython"))
     notebook = jupytext.read(path)
     place = {"metadata": {"path": str(tmp_path)}}
-    NotebookClient(notebook, timeout=PATIENCE, kernel_name="python3", resources=place).execute()
+    NotebookClient(notebook, timeout=TIMEOUT, kernel_name="python3", resources=place).execute()
     return [output for cell in notebook.cells for output in cell.get("outputs", [])]
 
 

@@ -16,7 +16,7 @@ from tests.routing.broker import Broker
 
 BATCH_SECONDS = 5
 """The shortest real-time batch that Spark allows."""
-PATIENCE = 120.0
+TIMEOUT = 120.0
 """A busy machine may need this long to start a query."""
 
 
@@ -31,7 +31,7 @@ class Router:
 
     def wait(self) -> None:
         """Wait for the router to exit, and re-raise its error."""
-        self.thread.join(PATIENCE)
+        self.thread.join(TIMEOUT)
         assert not self.thread.is_alive()
         if self.errors:
             raise self.errors[0]
@@ -86,5 +86,5 @@ def running_router(
         yield router
     finally:
         supervisor.stop()
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert not thread.is_alive()

@@ -20,7 +20,7 @@ from sinks.supervision import Supervisor
 from stores import Store
 from tests.sinks.log import Log
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 """A busy machine may need this long to start a query."""
 
 
@@ -35,7 +35,7 @@ class Sink:
 
     def wait(self) -> None:
         """Wait for the sink to exit, and re-raise its error."""
-        self.thread.join(PATIENCE)
+        self.thread.join(TIMEOUT)
         assert not self.thread.is_alive()
         if self.errors:
             raise self.errors[0]
@@ -70,7 +70,7 @@ def running_sink(
         yield Sink(supervisor, thread, started, errors)
     finally:
         supervisor.stop()
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert not thread.is_alive()
 
 
@@ -84,7 +84,7 @@ def store_all(spark: SparkSession, log: Log, store: StoreSettings) -> Supervisor
 def wait_for_end(log: Log, store: Store) -> None:
     """Wait until the store has all of the log."""
     ends = log.ends()
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while read_positions(store, ends) != ends:
         assert time.monotonic() < until, f"the store stands at {read_positions(store, ends)}, not at {ends}"
         time.sleep(0.05)  # no change notification, so poll

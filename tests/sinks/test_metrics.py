@@ -22,7 +22,7 @@ from tests.docs.metrics_page import page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 
 
-class PlayedLog:
+class FakeLog:
     """A topic of two partitions with ten records each, the last one from a time that the test says."""
 
     oldest: int | None = None
@@ -41,7 +41,7 @@ class PlayedLog:
         return self.oldest if self.oldest is not None and self.oldest < before_ms else None
 
 
-class PlayedDestination:
+class FakeDestination:
     """A fake destination, either at a fixed offset or unavailable."""
 
     at: int | None = 10
@@ -57,10 +57,10 @@ class PlayedDestination:
 
 @pytest.fixture
 def supervisor(monkeypatch: pytest.MonkeyPatch) -> Supervisor:
-    monkeypatch.setattr(metrics, "LogLag", PlayedLog)
-    monkeypatch.setattr(PlayedLog, "oldest", None)
+    monkeypatch.setattr(metrics, "LogLag", FakeLog)
+    monkeypatch.setattr(FakeLog, "oldest", None)
     played = SimpleNamespace(
-        kafka="127.0.0.1:1", topic="t", destination=cast(Destination, PlayedDestination()), query=None,
+        kafka="127.0.0.1:1", topic="t", destination=cast(Destination, FakeDestination()), query=None,
         progress=Progress(), restarts=2,
     )  # fmt: skip
     return cast(Supervisor, played)
@@ -69,17 +69,17 @@ def supervisor(monkeypatch: pytest.MonkeyPatch) -> Supervisor:
 def test_the_store_check_reports_lag_and_outages(
     supervisor: Supervisor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    destination = cast(PlayedDestination, supervisor.destination)
+    destination = cast(FakeDestination, supervisor.destination)
     check = StoreCheck(supervisor, 60.0)
     assert check() is None
     assert check.lag == {0: 0, 1: 0}
     destination.at = 4
     assert check() is None, "it is behind, but not for long"
     assert check.lag == {0: 6, 1: 6}
-    monkeypatch.setattr(PlayedLog, "oldest", round((time.time() - 100) * 1_000))
+    monkeypatch.setattr(FakeLog, "oldest", round((time.time() - 100) * 1_000))
     failure = check()
     assert failure is not None
-    assert failure.since == (PlayedLog.oldest or 0) / 1_000
+    assert failure.since == (FakeLog.oldest or 0) / 1_000
     destination.problem = lambda: "it evicts"
     assert check().reason == "it evicts"
     destination.at = -1

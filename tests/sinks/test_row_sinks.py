@@ -30,7 +30,7 @@ from tests.new_topics import await_leaders
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import Publishes
 
-PATIENCE = 150.0
+TIMEOUT = 150.0
 
 
 def append_all(spark: SparkSession, sink: RowSink) -> Supervisor:
@@ -60,7 +60,7 @@ def check_all_once(store: MessageStore, publishes: Publishes) -> None:
 
 
 def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while not holds():
         assert time.monotonic() < until
         time.sleep(0.05)  # no change notification, so poll

@@ -20,7 +20,7 @@ import pytest
 import redis
 
 PASSWORD = "s3cret-pw"
-_PATIENCE = 120.0
+_TIMEOUT = 120.0
 _numbers = itertools.count(1)
 
 
@@ -220,7 +220,7 @@ def running(kind: str) -> Iterator[StoreServer]:
 
 def eventually(holds: Callable[[], bool]) -> None:
     """Poll until the server responds."""
-    deadline = time.monotonic() + _PATIENCE
+    deadline = time.monotonic() + _TIMEOUT
     while not holds():
         assert time.monotonic() < deadline, "the server does not answer"
         time.sleep(0.02)

@@ -18,7 +18,7 @@ from admin.cluster.nodes import Node, RouterDetails, nodes_of, router_of
 from admin.cluster.overview import Overview, SinkSummary, sinks_of
 from admin.cluster.recent import Sample
 from admin.cluster.routers import RouterInstance, routers_of
-from admin.cluster.states import LIVING
+from admin.cluster.states import ALIVE
 from contracts.state_record import gateway_key
 from identity.errors import InvalidError
 
@@ -89,7 +89,7 @@ def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
     found = {state.node: seen for state, seen in cluster.states.view.gateways()}.get(node)
     if found is None:
         raise _no_node(node)
-    if found.life == LIVING:
+    if found.liveness == ALIVE:
         raise ProblemError(HTTPStatus.CONFLICT, f"{node} is running: stop it first")
     cluster.forget(gateway_key(node))
 

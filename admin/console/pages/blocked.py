@@ -12,7 +12,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.words import ago, counted, moment
+from admin.formatting import ago, counted, moment
 from contracts.wall_clock import epoch_ms
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}

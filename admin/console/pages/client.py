@@ -15,7 +15,7 @@ from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, heading, page_head
-from admin.words import counted, duration, moment
+from admin.formatting import counted, duration, moment
 
 REFRESH_SECONDS = 5.0
 _STORED_PROVIDERS = ("basic", "scram", "x509")

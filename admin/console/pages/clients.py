@@ -12,7 +12,7 @@ from admin.console.pages.client_actions import clear_session, disconnect
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.words import ago, moment
+from admin.formatting import ago, moment
 from contracts.wall_clock import epoch_ms
 
 STATES = {

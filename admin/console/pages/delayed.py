@@ -9,7 +9,7 @@ from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.words import duration, moment, size
+from admin.formatting import duration, moment, size
 from contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0

@@ -9,7 +9,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, page_head
-from admin.words import counted, duration, listed, size
+from admin.formatting import counted, duration, listed, size
 
 
 @console_page("/kafka-topics", "Kafka topics")

@@ -14,7 +14,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
-from admin.words import ago, counted, duration, listed, moment, node_kind, rate, size
+from admin.formatting import ago, counted, duration, listed, moment, node_kind, rate, size
 from contracts.state_record import COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
 

@@ -12,7 +12,7 @@ from admin.console.charts import Point, Series, lines
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import Figures, heading, notice, page_head
-from admin.words import counted, listed, rate
+from admin.formatting import counted, listed, rate
 
 REFRESH_SECONDS = 5.0
 """Matches the gateways' reporting interval."""

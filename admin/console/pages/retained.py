@@ -14,7 +14,7 @@ from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, page_head
-from admin.words import ago, moment, size
+from admin.formatting import ago, moment, size
 from contracts.wall_clock import epoch_ms
 
 _MAX_PAYLOAD_CHARS = 20_000

@@ -13,7 +13,7 @@ from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import heading, notice, page_head
-from admin.words import counted, listed
+from admin.formatting import counted, listed
 
 _TARGETS = {
     "node": "direct", "persisted": "device queue", "application": "application topic",

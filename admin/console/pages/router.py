@@ -13,7 +13,7 @@ from admin.console.pages.overview import router_state
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
-from admin.words import ago, counted, duration, listed, moment
+from admin.formatting import ago, counted, duration, listed, moment
 from contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0

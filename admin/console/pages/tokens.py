@@ -11,7 +11,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.words import ago, moment
+from admin.formatting import ago, moment
 from contracts.wall_clock import epoch_ms
 
 MAX_TOKEN_DAYS = 3_650

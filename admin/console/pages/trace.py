@@ -11,7 +11,7 @@ from admin.console.listing import Cell, Column, Listing, Row, from_rows
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import notice, page_head
-from admin.words import counted, moment
+from admin.formatting import counted, moment
 
 REFRESH_SECONDS = 1.0
 _DURATIONS = {"60": "1 minute", "300": "5 minutes", "3600": "1 hour"}

@@ -11,7 +11,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.words import moment
+from admin.formatting import moment
 
 ROLES = {
     "viewer": "Viewer: read-only",

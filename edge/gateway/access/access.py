@@ -9,8 +9,8 @@ from contracts.state_record import Authentication
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.authenticator import Accept, Authenticator, Entry
 from edge.gateway.access.chains import Chains, described
-from edge.gateway.access.rejected import RejectedClients
-from edge.gateway.access.watching import IdentityWatcher, Sources
+from edge.gateway.access.identity_watcher import IdentityWatcher, Sources
+from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import AuthReceived, ConnectReceived
 from identity.blocked import BlockedClients

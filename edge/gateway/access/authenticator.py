@@ -16,7 +16,7 @@ from contracts.wall_clock import epoch_ms
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.enhanced_authentication import EnhancedAuthentication
 from edge.gateway.access.identities import identity_of, reason_of
-from edge.gateway.access.rejected import RejectedClients
+from edge.gateway.access.rejected_clients import RejectedClients
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.events import ConnectReceived
 from edge.mqtt.packets import Connect

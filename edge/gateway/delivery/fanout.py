@@ -20,7 +20,7 @@ from contracts.routed_record import Route
 from contracts.shared_record import RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.returning import SharedRecord
+from edge.gateway.delivery.share_returner import SharedRecord
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import Overlaps, together

@@ -12,8 +12,8 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications.applications import Applications
 from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
-from edge.gateway.delivery.returning import ShareReturner
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
+from edge.gateway.delivery.share_returner import ShareReturner
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits

@@ -14,12 +14,12 @@ from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.delivery.returning import ShareReturner
+from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.limits.client_rates import open_rates
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.order import LiveOrder
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.tracing.tracing import Tracing
 
 

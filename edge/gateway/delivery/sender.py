@@ -14,7 +14,7 @@ from contracts.retained_record import is_copy
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.newest import LastSent
+from edge.gateway.delivery.last_sent import LastSent
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.subscriptions.local import FindSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import together

@@ -7,8 +7,8 @@ from pydantic import field_validator
 from configuration.sections.limits import LimitSection
 from contracts.session_event import NEVER
 from edge.gateway.limits.connection_rates import ConnectionRates
-from edge.gateway.limits.longest import ExpiryLimits
 from edge.gateway.limits.rate import Window, parse_windows
+from edge.gateway.limits.session_expiry import ExpiryLimits
 
 
 class LimitSettings(LimitSection):

@@ -18,7 +18,7 @@ from telemetry.node.status_reporter import StatusReporter
 
 if TYPE_CHECKING:  # it loads the identity libraries
     from edge.gateway.access.access import Access
-    from edge.gateway.access.retried import RetriedAccess
+    from edge.gateway.access.retried_access import RetriedAccess
 
 
 class Monitoring:

@@ -17,7 +17,7 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.gateway import Edge
 from edge.gateway.link.clock import MAX_ROUND_TRIP
 from edge.gateway.link.downlinks import skip_to_ends
-from edge.gateway.link.joining import check_cluster, check_edge_access, duplicate_node, edge_downlinks
+from edge.gateway.link.join_checks import check_cluster, check_edge_access, duplicate_node, edge_downlinks
 from edge.gateway.link.lease import Lease
 from edge.gateway.link.remote import Superseded
 from edge.gateway.link.tuning import producer_settings

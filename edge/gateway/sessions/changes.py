@@ -10,8 +10,8 @@ from contracts.link.port import Link, Log
 from contracts.session_event import ChangeWanted
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.packet_handler import Answer
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.properties import NO_PROPERTIES, Properties

@@ -12,7 +12,7 @@ from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.sessions.will_publishing import WillPublishing
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from telemetry.stall_watchdog import StallWatchdog
 
 _STOP_TIMEOUT = 5.0  # seconds for the connections' last writes to reach Kafka

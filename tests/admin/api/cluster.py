@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from admin.clients.administered import AdministeredClients
 from admin.clients.errors import ClusterTimeoutError
-from admin.clients.following import UP, ViewStatus
+from admin.clients.follower import UP, ViewStatus
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from admin.clients.retained import Place
 from admin.clients.sessions import ApplicationProgress
@@ -51,7 +51,7 @@ class Always:
 
 
 @dataclass
-class PlayedCluster:
+class FakeCluster:
     """A session owner with fake gateways and logs."""
 
     view: ClusterView = field(default_factory=ClusterView)

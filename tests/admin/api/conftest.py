@@ -14,8 +14,8 @@ from admin.api.services import Services
 from admin.cluster.sinks import SinkUrls
 from identity.database import open_database
 from identity.roles import Role
-from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import PlayedParts
+from tests.admin.api.cluster import FakeCluster
+from tests.admin.cluster.fakes import FakeParts
 
 PASSWORD = "a-long-password"
 
@@ -23,13 +23,13 @@ LogIn = Callable[[Role], TestClient]
 
 
 @pytest.fixture
-def cluster() -> PlayedCluster:
+def cluster() -> FakeCluster:
     """Without users."""
-    return PlayedCluster()
+    return FakeCluster()
 
 
 @pytest.fixture
-def services(tmp_path: Path, cluster: PlayedCluster) -> Iterator[Services]:
+def services(tmp_path: Path, cluster: FakeCluster) -> Iterator[Services]:
     """Empty."""
     database = open_database(f"sqlite:///{tmp_path}/identity.db")
     yield Services(database, clients=cluster.services)
@@ -37,12 +37,12 @@ def services(tmp_path: Path, cluster: PlayedCluster) -> Iterator[Services]:
 
 
 @pytest.fixture
-def played(services: Services, tmp_path: Path) -> Iterator[PlayedParts]:
+def fakes(services: Services, tmp_path: Path) -> Iterator[FakeParts]:
     """A fake cluster attached to the API."""
-    played = PlayedParts(SinkUrls(statistics=f"sqlite:///{tmp_path}/statistics.db"))
-    services.cluster = played.cluster
-    yield played
-    played.cluster.close()
+    fakes = FakeParts(SinkUrls(statistics=f"sqlite:///{tmp_path}/statistics.db"))
+    services.cluster = fakes.cluster
+    yield fakes
+    fakes.cluster.close()
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from fastapi.testclient import TestClient
 
 from admin.api.services import Services
 from contracts.state_record import Authentication
-from tests.admin.cluster.house import GATEWAY, PlayedParts
+from tests.admin.cluster.fakes import GATEWAY, FakeParts
 
 SECRET = "s" * 40
 
@@ -75,15 +75,15 @@ def test_disabling_all_providers_needs_confirmation(admin: TestClient) -> None:
     assert meant.json()["providers"] == []
 
 
-def test_active_providers_are_listed_per_gateway(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(
+def test_active_providers_are_listed_per_gateway(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(
         replace(GATEWAY, authentication=Authentication(("basic",), "environment")),
-        played.other("gw2", authentication=Authentication(("basic",), "database", "it cannot be")),
-        played.other("gw3", is_stopped=True),
+        fakes.other("gw2", authentication=Authentication(("basic",), "database", "it cannot be")),
+        fakes.other("gw3", is_stopped=True),
     )
     assert admin.get("/authentication").json()["nodes"] == [
         {"node": "gw1", "providers": ["basic"], "source": "environment", "error": None},
         {"node": "gw2", "providers": ["basic"], "source": "database", "error": "it cannot be"},
     ]
-    played.states.is_read = False
+    fakes.states.is_read = False
     assert admin.get("/authentication").json()["nodes"] == []

@@ -10,11 +10,11 @@ from fastapi.testclient import TestClient
 
 from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
-from admin.clients.following import LOADING, UNREACHABLE, ViewStatus
+from admin.clients.follower import LOADING, UNREACHABLE, ViewStatus
 from admin.clients.queued import DeviceMessages
 from contracts.session_event import APPLICATION, NEVER, Subscription
 from contracts.will_record import Will
-from tests.admin.api.cluster import PlayedCluster
+from tests.admin.api.cluster import FakeCluster
 
 STRANGE = "a/ü#+ ?&=%2F\\"
 
@@ -24,7 +24,7 @@ def ids(answer: Any) -> list[str]:
 
 
 @pytest.fixture
-def some(cluster: PlayedCluster) -> PlayedCluster:
+def some(cluster: FakeCluster) -> FakeCluster:
     """Four clients of all kinds."""
     cluster.connect("Dev-2", "gw2", user_name="ann", address="192.0.2.7", keep_alive=60)
     cluster.connect("dev-1", expiry=3600, user_name="Bob")
@@ -82,7 +82,7 @@ def test_the_list_reflects_session_records(admin: TestClient) -> None:
     }  # fmt: skip
 
 
-def test_client_details(admin: TestClient, some: PlayedCluster) -> None:
+def test_client_details(admin: TestClient, some: FakeCluster) -> None:
     shown = admin.get("/client", params={"client_id": "Dev-2"}).json()
     assert [one["filter"] for one in shown["subscriptions"]] == ["$share/g/b/#", "a/+"]
     assert shown["messages"] is None
@@ -100,7 +100,7 @@ def test_client_details(admin: TestClient, some: PlayedCluster) -> None:
     assert (missing.status_code, missing.headers["content-type"]) == (404, MEDIA_TYPE)
 
 
-def test_a_will_hides_its_payload(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_a_will_hides_its_payload(admin: TestClient, cluster: FakeCluster) -> None:
     will = Will("t", b"secret", (("qos", b"1"), ("retain", b"1"), ("user-property:x", b"y")), 5)
     cluster.connect("c", expiry=60, will=will)
     shown = admin.get("/client", params={"client_id": "c"})
@@ -110,7 +110,7 @@ def test_a_will_hides_its_payload(admin: TestClient, cluster: PlayedCluster) -> 
     assert "secret" not in shown.text
 
 
-def test_disconnect(admin: TestClient, some: PlayedCluster) -> None:
+def test_disconnect(admin: TestClient, some: FakeCluster) -> None:
     assert admin.post("/client/disconnect", params={"client_id": "dev-1"}).status_code == 204
     assert some.disconnects == [0x98]
     assert admin.get("/client", params={"client_id": "dev-1"}).json()["state"] == "offline"
@@ -174,7 +174,7 @@ def test_queue_prefix_is_a_share_group(admin: TestClient) -> None:
     assert admin.delete("/client/subscriptions", params=gone).status_code == 204
 
 
-def test_special_characters_in_client_id_and_filter(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_special_characters_in_client_id_and_filter(admin: TestClient, cluster: FakeCluster) -> None:
     cluster.connect(STRANGE)
     where = {"client_id": STRANGE}
     made = admin.put("/client/subscriptions", params=where, json={"filter": "ü/ ?&=%/+/#"})
@@ -202,7 +202,7 @@ SUBSCRIPTIONS: list[tuple[dict[str, Any], list[str]]] = [
 ]
 
 
-def test_all_subscriptions(admin: TestClient, some: PlayedCluster) -> None:
+def test_all_subscriptions(admin: TestClient, some: FakeCluster) -> None:
     some.subscribe("dev-1", Subscription("a/1"))
     for asked, found in SUBSCRIPTIONS:
         answer = admin.get("/subscriptions", params=asked).json()
@@ -211,7 +211,7 @@ def test_all_subscriptions(admin: TestClient, some: PlayedCluster) -> None:
     assert admin.get("/subscriptions", params={"topic": "a/+"}).status_code == 422
 
 
-def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: PlayedCluster) -> None:
+def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: FakeCluster) -> None:
     some.moved = 2
     given = {"filter": "a"}
     answer = admin.put("/client/subscriptions", params={"client_id": "dev-1"}, json=given)
@@ -219,7 +219,7 @@ def test_commands_retry_for_a_reconnecting_client(admin: TestClient, some: Playe
     assert len(some.commands) == 3
 
 
-def test_command_timeout(admin: TestClient, some: PlayedCluster) -> None:
+def test_command_timeout(admin: TestClient, some: FakeCluster) -> None:
     some.is_silent = True
     answer = admin.post("/client/disconnect", params={"client_id": "dev-1"})
     assert answer.status_code == 504
@@ -232,7 +232,7 @@ LOOKS = [
 ]  # fmt: skip
 
 
-def test_an_unready_view_returns_503(admin: TestClient, some: PlayedCluster) -> None:
+def test_an_unready_view_returns_503(admin: TestClient, some: FakeCluster) -> None:
     for state in (LOADING, UNREACHABLE):
         some.follower.now = ViewStatus(state, "Kafka at k:9092 has not answered for 9 s", 7, 3)
         for path, params in LOOKS:
@@ -254,7 +254,7 @@ def test_without_a_cluster_the_error_names_the_option(admin: TestClient, service
     assert admin.get("/credentials").status_code == 200
 
 
-def test_the_view_reports_its_counts(admin: TestClient, some: PlayedCluster) -> None:
+def test_the_view_reports_its_counts(admin: TestClient, some: FakeCluster) -> None:
     some.follower.now = replace(some.follower.now, loaded_in_ms=12)
     shown = admin.get("/view").json()
     assert (shown["sessions"], shown["connected"], shown["subscriptions"]) == (4, 3, 2)

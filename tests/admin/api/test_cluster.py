@@ -14,7 +14,7 @@ from admin.cluster.states import GONE
 from contracts.historical_record import HistoricalRecord
 from contracts.kafka_topics import KafkaTopic
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.house import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, PlayedParts
+from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, SINK, STANDBY, FakeParts
 
 REQUESTS = "tbmq.client.session.event.request"
 ROUTES = [
@@ -37,31 +37,31 @@ def test_without_kafka_the_error_names_the_setting(admin: TestClient, route: str
 
 
 @pytest.mark.parametrize("route", ROUTES)
-def test_unreachable_kafka_returns_503(admin: TestClient, played: PlayedParts, route: str) -> None:
-    played.states.is_read, played.states.trouble, played.kafka.is_gone = False, GONE, True
+def test_unreachable_kafka_returns_503(admin: TestClient, fakes: FakeParts, route: str) -> None:
+    fakes.states.is_read, fakes.states.trouble, fakes.kafka.is_gone = False, GONE, True
     answer = admin.get(route)
     assert (answer.status_code, answer.headers["retry-after"]) == (503, "5")
     assert "Kafka" in answer.json()["detail"]
 
 
-def test_the_overview_works_during_a_kafka_outage(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY, ROUTER)
-    played.states.trouble, played.kafka.is_gone = GONE, True
+def test_the_overview_works_during_a_kafka_outage(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY, ROUTER)
+    fakes.states.trouble, fakes.kafka.is_gone = GONE, True
     shown = admin.get("/overview").json()
     assert shown["sessions"] == {"connected": 2, "total": None, "applications": None}
-    assert shown["warnings"] == ["No Kafka answers at played:1: check the address and that it runs."]
+    assert shown["warnings"] == ["No Kafka answers at fake:1: check the address and that it runs."]
 
 
-def test_a_successful_query_clears_the_kafka_warning(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY, ROUTER)
-    played.states.trouble = GONE
+def test_a_successful_query_clears_the_kafka_warning(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY, ROUTER)
+    fakes.states.trouble = GONE
     assert admin.get("/overview").json()["warnings"] == []
 
 
-def test_overview(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY, ROUTER)
+def test_overview(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY, ROUTER)
     offsets = {(REQUESTS, 0): (7, "sessions=12 applications=3"), (REQUESTS, 1): (1, "")}
-    played.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", [], offsets)
+    fakes.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", [], offsets)
     shown = admin.get("/overview").json()
     assert shown["messages"] == {"in_per_s": 10.0, "out_per_s": 20.0, "dropped_per_s": 0.5}
     assert shown["sessions"] == {"connected": 2, "total": 12, "applications": 3}
@@ -77,35 +77,35 @@ def test_overview(admin: TestClient, played: PlayedParts) -> None:
     assert shown["warnings"] == []
 
 
-def test_sinks(admin, played):
-    played.states.say(GATEWAY, ROUTER, replace(SINK, failing=(FailingCheck("query", "no pandas", 1),)))
+def test_sinks(admin, fakes):
+    fakes.states.say(GATEWAY, ROUTER, replace(SINK, failing=(FailingCheck("query", "no pandas", 1),)))
     shown = admin.get("/overview").json()
     assert shown["warnings"] == ["Sink sluicemq-sink fails its query check: no pandas."]
     assert shown["sinks"] == admin.get("/sinks").json()
     assert shown["sinks"][0]["state"] == "failing"
     assert admin.delete("/sinks/other").status_code == 404
     assert admin.delete("/sinks/sluicemq-sink").status_code == 409
-    played.states.clock.now += 60
+    fakes.states.clock.now += 60
     assert admin.delete("/sinks/sluicemq-sink").status_code == 204
     assert admin.get("/sinks").json() == []
 
 
-def test_routers(admin, played):
-    played.states.say(ACTIVE, STANDBY)
+def test_routers(admin, fakes):
+    fakes.states.say(ACTIVE, STANDBY)
     listed = admin.get("/routers").json()
     assert [(one["router_id"], one["is_active"]) for one in listed] == [("east", True), ("west", False)]
     assert admin.get("/router").json()["router_id"] == "east"
     assert admin.delete("/routers/other").status_code == 404
     assert admin.delete("/routers/west").status_code == 409
-    played.states.clock.now += 60
+    fakes.states.clock.now += 60
     assert admin.delete("/routers/west").status_code == 204
-    assert played.states.forgotten == [b"router/west"]
+    assert fakes.states.forgotten == [b"router/west"]
 
 
-def test_nodes(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(played.other("gw2"))
-    played.states.clock.now += 60
-    played.states.say(GATEWAY)
+def test_nodes(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(fakes.other("gw2"))
+    fakes.states.clock.now += 60
+    fakes.states.say(GATEWAY)
     listed = admin.get("/nodes").json()
     assert [(one["node"], one["state"], one["seen_ms_ago"]) for one in listed] == [
         ("gw1", "living", 0), ("gw2", "silent", 60_000),
@@ -116,14 +116,14 @@ def test_nodes(admin: TestClient, played: PlayedParts) -> None:
     assert admin.delete("/nodes/gw9").status_code == 404
     assert admin.delete("/nodes/gw1").status_code == 409
     assert admin.delete("/nodes/gw2").status_code == 204
-    assert played.states.forgotten == [b"gateway/gw2"]
+    assert fakes.states.forgotten == [b"gateway/gw2"]
     assert [one["node"] for one in admin.get("/nodes").json()] == ["gw1"]
 
 
-def test_router(admin: TestClient, played: PlayedParts) -> None:
+def test_router(admin: TestClient, fakes: FakeParts) -> None:
     assert admin.get("/router").json()["state"] == "unknown"
-    played.states.say(GATEWAY, replace(ROUTER, rollovers=3, quarantine=("tbmq.x",)))
-    played.kafka.bounds_of = {
+    fakes.states.say(GATEWAY, replace(ROUTER, rollovers=3, quarantine=("tbmq.x",)))
+    fakes.kafka.bounds_of = {
         ("tbmq.client.subscriptions", 0): (0, 8),
         ("tbmq.client.subscriptions", 1): (0, 9),
     }
@@ -134,17 +134,17 @@ def test_router(admin: TestClient, played: PlayedParts) -> None:
     ]  # fmt: skip
 
 
-def test_kafka_topics(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY, played.other("gw2"))
-    played.kafka.add(
+def test_kafka_topics(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY, fakes.other("gw2"))
+    fakes.kafka.add(
         replace(
-            played.kafka.there["tbmq.msg.all"],
+            fakes.kafka.there["tbmq.msg.all"],
             config={"retention.ms": "1000", "max.message.bytes": "2097152"},
         ),
         KafkaTopic("tbmq.msg.app.billing", 1),
         KafkaTopic("elsewhere", 1),
     )
-    played.kafka.bounds_of = {("tbmq.msg.all", 0): (5, 10), ("tbmq.msg.all", 1): (0, 3)}
+    fakes.kafka.bounds_of = {("tbmq.msg.all", 0): (5, 10), ("tbmq.msg.all", 1): (0, 3)}
     listed = admin.get("/kafka/topics", params={"search": "MSG.ALL"}).json()
     assert listed == {"total": 1, "items": [
         {
@@ -168,14 +168,14 @@ def test_kafka_topics(admin: TestClient, played: PlayedParts) -> None:
     assert [one["name"] for one in paged["items"]] == sorted(by_name)[3:5]
 
 
-def test_consumer_groups_and_their_lag(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY, ROUTER)
+def test_consumer_groups_and_their_lag(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY, ROUTER)
     offsets = {(REQUESTS, 0): (7, ""), ("gone", 0): (3, "")}
-    played.kafka.known_groups = {
+    fakes.kafka.known_groups = {
         name: Group(name, "Stable", ["gw1:b1"], offsets)
         for name in ("sluicemq-sessions", "tbmq.share.g.a.slw", "somebody")
     }
-    played.kafka.bounds_of = {
+    fakes.kafka.bounds_of = {
         (REQUESTS, 0): (0, 9), ("tbmq.msg.all", 0): (0, 100), ("tbmq.msg.all", 1): (0, 100),
     }  # fmt: skip
     by_name = {one["name"]: one for one in admin.get("/kafka/groups").json()["items"]}
@@ -192,14 +192,14 @@ def test_consumer_groups_and_their_lag(admin: TestClient, played: PlayedParts) -
     assert admin.get("/kafka/groups", params={"search": "somebody"}).json()["total"] == 1
 
 
-def test_an_unavailable_sink_database_is_reported(admin: TestClient, played: PlayedParts) -> None:
-    played.cluster.sinks._urls = SinkUrls(messages="sqlite:////nowhere/at-all.db")
+def test_an_unavailable_sink_database_is_reported(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.cluster.sinks._urls = SinkUrls(messages="sqlite:////nowhere/at-all.db")
     [sink] = admin.get("/kafka/groups", params={"search": "sink"}).json()["items"]
     assert (sink["state"], sink["lag"]) == ("database unavailable", None)
 
 
-def test_statistics(admin: TestClient, played: PlayedParts) -> None:
-    store = played.cluster.sinks.statistics()
+def test_statistics(admin: TestClient, fakes: FakeParts) -> None:
+    store = fakes.cluster.sinks.statistics()
     minute = 60_000
     records = [
         HistoricalRecord(node, number * minute, {"publishes": 10 * number, "connections_now": 1})
@@ -232,15 +232,15 @@ def test_statistics(admin: TestClient, played: PlayedParts) -> None:
         ("counter=a&from=x", "from"),
     ],
 )
-def test_invalid_statistics_queries(admin: TestClient, played: PlayedParts, query: str, says: str) -> None:
-    played.states.say(GATEWAY)
+def test_invalid_statistics_queries(admin: TestClient, fakes: FakeParts, query: str, says: str) -> None:
+    fakes.states.say(GATEWAY)
     answer = admin.get(f"/statistics?{query}")
     assert answer.status_code == 422
     assert says in answer.json()["detail"]
 
 
-def test_statistics_need_a_statistics_store(admin: TestClient, played: PlayedParts) -> None:
-    played.cluster.sinks._urls = SinkUrls()
+def test_statistics_need_a_statistics_store(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.cluster.sinks._urls = SinkUrls()
     answer = admin.get("/statistics?counter=a")
     assert answer.status_code == 503
     assert "SLUICEMQ_STATISTICS_STORE" in answer.json()["detail"]

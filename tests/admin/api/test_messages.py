@@ -14,7 +14,7 @@ from admin.clients.publishing import Publisher
 from admin.clients.writing import Writer
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import MessageProperties, PublishRecord
-from tests.admin.api.cluster import PlayedCluster
+from tests.admin.api.cluster import FakeCluster
 
 FULL = MessageProperties(
     message_expiry=60, published_at_ms=1 << 41, payload_format=1, content_type="application/json",
@@ -23,7 +23,7 @@ FULL = MessageProperties(
 
 
 @pytest.fixture
-def some(cluster: PlayedCluster) -> PlayedCluster:
+def some(cluster: FakeCluster) -> FakeCluster:
     """Retained messages with various payloads."""
     for topic, payload in (("a/1", b'{"x": 1}'), ("a/2", b"\xff\0"), ("b/ü ?", b"NaN"), ("$s/a", b"t" * 100)):
         cluster.retain(PublishRecord(topic, payload, "dev", "gw1", 1, retain=True))
@@ -70,7 +70,7 @@ def test_payload_representations(admin: TestClient) -> None:
     assert admin.get("/retained/message", params={"topic": "a/3"}).status_code == 404
 
 
-def test_all_message_properties_are_shown(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_all_message_properties_are_shown(admin: TestClient, cluster: FakeCluster) -> None:
     cluster.retain(PublishRecord("t", b"1", retain=True, properties=FULL))
     shown = admin.get("/retained/message", params={"topic": "t"}).json()
     assert shown["properties"] == {
@@ -80,14 +80,14 @@ def test_all_message_properties_are_shown(admin: TestClient, cluster: PlayedClus
     assert shown["expires_at_ms"] is not None
 
 
-def test_expired_messages_are_hidden(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_expired_messages_are_hidden(admin: TestClient, cluster: FakeCluster) -> None:
     short = MessageProperties(message_expiry=0, published_at_ms=5)
     cluster.retain(PublishRecord("t", b"1", retain=True, properties=short))
     assert admin.get("/retained").json() == {"total": 0, "items": []}
     assert admin.get("/retained/message", params={"topic": "t"}).status_code == 404
 
 
-def test_delete(admin: TestClient, some: PlayedCluster) -> None:
+def test_delete(admin: TestClient, some: FakeCluster) -> None:
     for topic in ("a/1", "b/ü ?"):
         assert admin.delete("/retained/message", params={"topic": topic}).status_code == 204
         assert some.messages[-1] == PublishRecord(topic, b"", qos=1, retain=True)
@@ -95,7 +95,7 @@ def test_delete(admin: TestClient, some: PlayedCluster) -> None:
     assert admin.get("/retained").json()["total"] == 2
 
 
-def test_publish(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_publish(admin: TestClient, cluster: FakeCluster) -> None:
     properties = {
         "payload_format": 0, "content_type": "text/plain", "response_topic": "r", "correlation_data": "AP8=",
         "user_properties": [["a", "1"], ["a", "2"]],
@@ -135,7 +135,7 @@ WRONG: list[tuple[dict[str, Any], str]] = [
 ]
 
 
-def test_invalid_messages(admin: TestClient, cluster: PlayedCluster) -> None:
+def test_invalid_messages(admin: TestClient, cluster: FakeCluster) -> None:
     for given, says in WRONG:
         answer = admin.post("/messages", json=given)
         assert (answer.status_code, answer.headers["content-type"]) == (422, MEDIA_TYPE), given
@@ -143,9 +143,7 @@ def test_invalid_messages(admin: TestClient, cluster: PlayedCluster) -> None:
     assert cluster.messages == []
 
 
-def test_oversized_messages(
-    admin: TestClient, cluster: PlayedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_oversized_messages(admin: TestClient, cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     publisher = Publisher("127.0.0.1:1", KafkaTopics(), Writer("127.0.0.1:1"))
     monkeypatch.setattr(cluster, "publish", publisher.publish)
     answer = admin.post("/messages", json={"topic": "a", "payload": "x" * (1 << 20)})

@@ -59,7 +59,7 @@ def test_clients_and_blocks(admin, cluster):
         assert admin.delete("/blocked", params=block).status_code == 204
 
 
-@pytest.mark.usefixtures("played")
+@pytest.mark.usefixtures("fakes")
 def test_retained_topics_and_shares(admin, cluster):
     for name in NAMES:
         cluster.retain(PublishRecord(name, b"x", retain=True))

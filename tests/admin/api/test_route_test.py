@@ -9,11 +9,11 @@ from fastapi.testclient import TestClient
 
 from contracts import subscription_record
 from contracts.subscription_record import SubscriptionRecord
-from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import GATEWAY, PlayedParts
+from tests.admin.api.cluster import FakeCluster
+from tests.admin.cluster.fakes import GATEWAY, FakeParts
 
 
-def subscribe(cluster: PlayedCluster, *records: SubscriptionRecord) -> None:
+def subscribe(cluster: FakeCluster, *records: SubscriptionRecord) -> None:
     """Add these subscriptions."""
     for record in records:
         key = subscription_record.encode_key(record.client_id, record.subscribed_filter)
@@ -21,10 +21,10 @@ def subscribe(cluster: PlayedCluster, *records: SubscriptionRecord) -> None:
 
 
 def test_receivers_groups_and_exclusions_are_listed(
-    admin: TestClient, cluster: PlayedCluster, played: PlayedParts
+    admin: TestClient, cluster: FakeCluster, fakes: FakeParts
 ) -> None:
-    played.states.say(replace(GATEWAY, share_strategies={"": "round_robin", "g": "sticky"}))
-    played.kafka.bounds_of = {("tbmq.client.subscriptions", number): (0, 9) for number in (0, 1)}
+    fakes.states.say(replace(GATEWAY, share_strategies={"": "round_robin", "g": "sticky"}))
+    fakes.kafka.bounds_of = {("tbmq.client.subscriptions", number): (0, 9) for number in (0, 1)}
     subscribe(
         cluster,
         SubscriptionRecord("c1", "a/+", "gw1", 1, subscription_id=7),
@@ -58,18 +58,16 @@ def test_receivers_groups_and_exclusions_are_listed(
         ({}, "topic"),
     ],
 )
-def test_invalid_requests(
-    admin: TestClient, played: PlayedParts, given: dict[str, object], says: str
-) -> None:
-    played.states.say(GATEWAY)
+def test_invalid_requests(admin: TestClient, fakes: FakeParts, given: dict[str, object], says: str) -> None:
+    fakes.states.say(GATEWAY)
     answer = admin.post("/route-test", json=given)
     assert answer.status_code == 422
     assert says in answer.json()["detail"]
 
 
-def test_without_kafka(admin: TestClient, played: PlayedParts) -> None:
-    played.states.say(GATEWAY)
-    played.kafka.is_gone = True
+def test_without_kafka(admin: TestClient, fakes: FakeParts) -> None:
+    fakes.states.say(GATEWAY)
+    fakes.kafka.is_gone = True
     answer = admin.post("/route-test", json={"topic": "a"})
     assert answer.status_code == 503
     assert "Kafka" in answer.json()["detail"]

@@ -8,16 +8,16 @@ from fastapi.testclient import TestClient
 from admin.api.services import Services
 from contracts.kafka_topics import KafkaTopic
 from identity.shared_subscriptions import SharedSubscription
-from tests.admin.cluster.house import PlayedParts
+from tests.admin.cluster.fakes import FakeParts
 
 TOPIC = "tbmq.msg.app.shared.a.slw"
 
 
-def test_lifecycle(admin: TestClient, played: PlayedParts, services: Services) -> None:
+def test_lifecycle(admin: TestClient, fakes: FakeParts, services: Services) -> None:
     made = admin.post("/shared-subscriptions", json={"filter": "a/+", "partitions": 3})
     assert made.status_code == 201
     assert made.json() == {"filter": "a/+", "partitions": 3, "kafka_topic": TOPIC, "difference": ""}
-    assert played.kafka.there[TOPIC].partitions == 3
+    assert fakes.kafka.there[TOPIC].partitions == 3
     assert services.shared.list() == [SharedSubscription("a/+", 3)]
     assert admin.get("/shared-subscriptions").json() == {"total": 1, "items": [made.json()]}
     assert admin.post("/shared-subscriptions", json={"filter": "a/+"}).json() == made.json()
@@ -25,15 +25,15 @@ def test_lifecycle(admin: TestClient, played: PlayedParts, services: Services) -
     assert other.status_code == 409
     assert "3 partitions" in other.json()["detail"]
     assert admin.delete("/shared-subscriptions", params={"filter": "a/+"}).status_code == 204
-    assert TOPIC not in played.kafka.there
+    assert TOPIC not in fakes.kafka.there
     assert services.shared.list() == []
     assert admin.delete("/shared-subscriptions", params={"filter": "a/+"}).status_code == 404
 
 
 @pytest.mark.parametrize("route", ["reconcile", "mend"])
-def test_reconcile(admin: TestClient, played: PlayedParts, services: Services, route: str) -> None:
+def test_reconcile(admin: TestClient, fakes: FakeParts, services: Services, route: str) -> None:
     services.shared.put(SharedSubscription("b/#", 2))
-    played.kafka.add(KafkaTopic(TOPIC, 5), KafkaTopic("tbmq.msg.app.shared.id-" + "0" * 32, 1))
+    fakes.kafka.add(KafkaTopic(TOPIC, 5), KafkaTopic("tbmq.msg.app.shared.id-" + "0" * 32, 1))
     differing = admin.get("/shared-subscriptions").json()["items"]
     assert {one["filter"]: one["difference"] for one in differing} == {
         "a/+": "not in the database", "b/#": "no Kafka topic", None: "not in the database",
@@ -46,7 +46,7 @@ def test_reconcile(admin: TestClient, played: PlayedParts, services: Services, r
     assert {one.filter for one in services.shared.list()} == {"a/+", "b/#"}
 
 
-def test_invalid_requests(admin: TestClient, played: PlayedParts) -> None:
+def test_invalid_requests(admin: TestClient, fakes: FakeParts) -> None:
     for given, says in (
         ({"filter": "$share/g/a"}, "includes a share group"),
         ({"filter": "a/#/b"}, "last level"),
@@ -57,7 +57,7 @@ def test_invalid_requests(admin: TestClient, played: PlayedParts) -> None:
         answer = admin.post("/shared-subscriptions", json=given)
         assert answer.status_code == 422
         assert says in answer.json()["detail"]
-    played.kafka.is_gone = True
+    fakes.kafka.is_gone = True
     gone = admin.post("/shared-subscriptions", json={"filter": "a"})
     assert gone.status_code == 503
     assert "No Kafka answers" in gone.json()["detail"]

@@ -35,9 +35,9 @@ class FakeTrace:
 
 
 @pytest.fixture
-def traces(played):
+def traces(fakes):
     created = []
-    played.cluster.traces = RunningTraces(lambda *_: created.append(FakeTrace()) or created[-1])
+    fakes.cluster.traces = RunningTraces(lambda *_: created.append(FakeTrace()) or created[-1])
     return created
 
 

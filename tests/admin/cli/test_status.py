@@ -21,7 +21,7 @@ from admin.cluster.nodes import nodes_of, router_of
 from admin.cluster.overview import Overview, overview
 from contracts.session_census import Census
 from contracts.state_record import FailingCheck
-from tests.admin.cluster.house import (
+from tests.admin.cluster.fakes import (
     ACTIVE,
     COORDINATOR,
     EDGE,
@@ -30,29 +30,29 @@ from tests.admin.cluster.house import (
     ROUTER,
     SINK,
     STANDBY,
-    PlayedParts,
+    FakeParts,
 )
 
 
-def shown(played: PlayedParts, width: int = 80) -> list[str]:
+def shown(fakes: FakeParts, width: int = 80) -> list[str]:
     """The page's lines."""
-    page, view = Page(), played.states.view
+    page, view = Page(), fakes.states.view
     page.take(overview(view, Census(9, 2)), nodes_of(view), router_of(view))
     console = Console(width=width, record=True, file=io.StringIO())
     console.print(page.render(width))
     return console.export_text().splitlines()
 
 
-def whole() -> PlayedParts:
+def whole() -> FakeParts:
     """A healthy cluster."""
-    played = PlayedParts()
+    fakes = FakeParts()
     busy = replace(GATEWAY.messages, in_per_s=12_345.6)
-    played.states.say(
+    fakes.states.say(
         replace(GATEWAY, messages=busy, memory_bytes=300 << 20),
-        played.other("gw2"),
+        fakes.other("gw2"),
         replace(ROUTER, rollovers=7),
     )
-    return played
+    return fakes
 
 
 @pytest.mark.parametrize("width", [60, 80, 120])
@@ -70,11 +70,11 @@ def test_a_healthy_cluster_fits_the_terminal_width(width: int) -> None:
 
 
 def test_problems_are_highlighted() -> None:
-    played = whole()
-    played.states.say(played.other("gw3"))
-    played.states.clock.now += 50
-    played.states.say(GATEWAY, replace(ROUTER, state="failed", last_failure="it \x1b[2J broke"))
-    text = "\n".join(shown(played))
+    fakes = whole()
+    fakes.states.say(fakes.other("gw3"))
+    fakes.states.clock.now += 50
+    fakes.states.say(GATEWAY, replace(ROUTER, state="failed", last_failure="it \x1b[2J broke"))
+    text = "\n".join(shown(fakes))
     assert "needs attention" in text
     assert "! Gateway gw3 has not reported for 50 s" in text
     assert "\x1b" not in text
@@ -83,9 +83,9 @@ def test_problems_are_highlighted() -> None:
 
 @pytest.mark.parametrize("width", [80, 120])
 def test_roles_are_shown(width):
-    played = whole()
-    played.states.say(EDGE, COORDINATOR)
-    lines = shown(played, width)
+    fakes = whole()
+    fakes.states.say(EDGE, COORDINATOR)
+    lines = shown(fakes, width)
     text = " ".join(" ".join(lines).split())
     assert "2 gateways, 1 coordinator, 1 edge" in text
     for part in ("healthy", "gw1 combined running 2", "edge1 edge running 2", "co1 coordinator running"):
@@ -99,12 +99,12 @@ def test_numbers_are_short() -> None:
     ]  # fmt: skip
 
 
-def run(played: PlayedParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> tuple[int, str]:
+def run(fakes: FakeParts, monkeypatch: pytest.MonkeyPatch, *options: str) -> tuple[int, str]:
     """Run the command on a simulated cluster."""
 
     def opened(settings: ClusterSettings) -> object:
         assert (str(settings.kafka), settings.topic_prefix) == ("127.0.0.1:1", "tbmq")
-        return played.cluster
+        return fakes.cluster
 
     monkeypatch.setattr(cluster_module, "ObservedCluster", opened)
     monkeypatch.setattr("admin.cli.kafka_options.check_access", lambda *_, **__: True)
@@ -120,14 +120,14 @@ def test_once_exits_with_zero_when_healthy(monkeypatch: pytest.MonkeyPatch) -> N
 
 @pytest.mark.parametrize("state", [GATEWAY, ROUTER, SINK])
 def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monkeypatch, state):
-    played = whole()
-    played.states.say(replace(state, failing=(FailingCheck("work", "stalled", 1),)))
-    exit_status, text = run(played, monkeypatch, "--once")
+    fakes = whole()
+    fakes.states.say(replace(state, failing=(FailingCheck("work", "stalled", 1),)))
+    exit_status, text = run(fakes, monkeypatch, "--once")
     assert exit_status == 1
     assert "fails its work check: stalled." in text
     assert "failing" in text
-    played.states.say(state)
-    assert run(played, monkeypatch, "--once")[0] == 0
+    fakes.states.say(state)
+    assert run(fakes, monkeypatch, "--once")[0] == 0
 
 
 @pytest.mark.parametrize(
@@ -140,40 +140,40 @@ def test_a_failing_check_of_any_component_is_shown_and_sets_the_exit_status(monk
     ],
 )
 def test_only_an_optional_sink_may_be_stopped(monkeypatch, name, state, expected):
-    played = whole()
-    played.states.say(replace(SINK, name=name, state=state))
-    exit_status, text = run(played, monkeypatch, "--once")
+    fakes = whole()
+    fakes.states.say(replace(SINK, name=name, state=state))
+    exit_status, text = run(fakes, monkeypatch, "--once")
     assert exit_status == expected
     assert f"{name} {state}" in text
 
 
 def test_a_dead_sink_is_a_warning_until_it_is_forgotten(monkeypatch):
-    played = PlayedParts()
-    played.states.say(SINK)
-    played.states.clock.now += 60
-    played.states.say(GATEWAY, ROUTER)
-    assert "Sink sluicemq-sink has not reported for 60 s" in run(played, monkeypatch, "--once")[1]
-    assert run(played, monkeypatch, "--forget-sink", SINK.name)[0] == 0
-    assert run(played, monkeypatch, "--once")[0] == 0
+    fakes = FakeParts()
+    fakes.states.say(SINK)
+    fakes.states.clock.now += 60
+    fakes.states.say(GATEWAY, ROUTER)
+    assert "Sink sluicemq-sink has not reported for 60 s" in run(fakes, monkeypatch, "--once")[1]
+    assert run(fakes, monkeypatch, "--forget-sink", SINK.name)[0] == 0
+    assert run(fakes, monkeypatch, "--once")[0] == 0
 
 
 def test_routers_and_spools(monkeypatch):
-    played = PlayedParts()
-    played.states.say(GATEWAY, EDGE, ACTIVE, STANDBY)
-    lines = [" ".join(line.split()) for line in shown(played)]
+    fakes = FakeParts()
+    fakes.states.say(GATEWAY, EDGE, ACTIVE, STANDBY)
+    lines = [" ".join(line.split()) for line in shown(fakes)]
     assert {"east active", "west standby"} <= set(lines)
     assert "spool edge1: 1,200 messages, 3.0 MiB of 1.0 GiB, oldest 2 min" in lines
-    played.states.clock.now += 60
-    played.states.say(GATEWAY, EDGE, ACTIVE)
-    assert run(played, monkeypatch, "--once")[0] == 1
-    assert run(played, monkeypatch, "--forget-router", "west")[0] == 0
-    assert run(played, monkeypatch, "--once")[0] == 0
+    fakes.states.clock.now += 60
+    fakes.states.say(GATEWAY, EDGE, ACTIVE)
+    assert run(fakes, monkeypatch, "--once")[0] == 1
+    assert run(fakes, monkeypatch, "--forget-router", "west")[0] == 0
+    assert run(fakes, monkeypatch, "--once")[0] == 0
 
 
 def test_json(monkeypatch: pytest.MonkeyPatch) -> None:
-    played = whole()
-    played.states.say(replace(ROUTER, state="failed"))
-    exit_status, text = run(played, monkeypatch, "--json")
+    fakes = whole()
+    fakes.states.say(replace(ROUTER, state="failed"))
+    exit_status, text = run(fakes, monkeypatch, "--json")
     assert exit_status == 1  # there are warnings
     found = json.loads(text)
     assert found["overview"]["nodes"]["living"] == 2
@@ -183,21 +183,19 @@ def test_json(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_live_until_it_is_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
-    played, screen = whole(), io.StringIO()
+    fakes, screen = whole(), io.StringIO()
     monkeypatch.setattr(status, "out", Console(file=screen, force_terminal=True, width=80))
     looks = iter([True, True, True])
-    overview_now = played.cluster.overview
+    overview_now = fakes.cluster.overview
 
     def look() -> Overview:
         if next(looks, None) is None:
             raise KeyboardInterrupt
-        played.states.say(
-            replace(GATEWAY, connections=played.states.view.gateways()[0][0].connections + 1000)
-        )
+        fakes.states.say(replace(GATEWAY, connections=fakes.states.view.gateways()[0][0].connections + 1000))
         return overview_now()
 
-    monkeypatch.setattr(played.cluster, "overview", look)
-    status._live(played.cluster, 0.01)
+    monkeypatch.setattr(fakes.cluster, "overview", look)
+    status._live(fakes.cluster, 0.01)
     shown_last = screen.getvalue()
     assert "3004 connected of 3004" in shown_last
     assert shown_last.endswith("\x1b[?25h\x1b[?1049l")  # the cursor and the screen are restored
@@ -216,8 +214,8 @@ def test_unreachable_kafka_is_reported_without_a_traceback() -> None:
 
 
 def test_a_security_warning_is_shown_without_changing_the_exit_status(monkeypatch):
-    played = whole()
-    played.states.say(replace(GATEWAY, unauthenticated_listeners=("0.0.0.0:1883",)))
-    exit_status, text = run(played, monkeypatch, "--once")
+    fakes = whole()
+    fakes.states.say(replace(GATEWAY, unauthenticated_listeners=("0.0.0.0:1883",)))
+    exit_status, text = run(fakes, monkeypatch, "--once")
     assert exit_status == 0
     assert "0.0.0.0:1883 without authentication" in text

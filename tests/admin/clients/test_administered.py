@@ -10,10 +10,10 @@ from dataclasses import replace
 import pytest
 from confluent_kafka import Message, Producer, TopicPartition
 
-from admin.clients import administered, commands, following, publishing
+from admin.clients import administered, commands, follower, publishing
 from admin.clients.administered import AdministeredClients, open_clients
 from admin.clients.errors import ClusterTimeoutError, NotReadyError
-from admin.clients.following import LOADING, UNREACHABLE, UP
+from admin.clients.follower import LOADING, UNREACHABLE, UP
 from admin.clients.view import follow_cluster
 from contracts import (
     command_answer,
@@ -35,13 +35,13 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
 
 Take = Callable[[Message], None]
 
 
-class House:
+class Harness:
     """An open cluster with fake gateways."""
 
     def __init__(self, kafka: str, prefix: str) -> None:
@@ -51,7 +51,7 @@ class House:
             topics.sessions, topics.subscriptions, topics.retained, topics.session_requests, topics.publishes,
             topics.command_answers, topics.delayed,
         ):  # fmt: skip
-            self._producer.list_topics(topic, PATIENCE)  # the mock cluster creates it
+            self._producer.list_topics(topic, TIMEOUT)  # the mock cluster creates it
         self.kafka = kafka
         self.cluster: AdministeredClients = open_clients(kafka, prefix, None)
 
@@ -65,7 +65,7 @@ class House:
         )
 
     def sees(self, predicate: Callable[[], object]) -> bool:
-        return self.cluster.view.follower.wait_for(lambda: bool(predicate()), PATIENCE)
+        return self.cluster.view.follower.wait_for(lambda: bool(predicate()), TIMEOUT)
 
     def answer(self, answer: CommandAnswer) -> None:
         key, value = command_answer.encode_key(answer), command_answer.encode_value(answer)
@@ -95,10 +95,12 @@ class House:
 
 
 @pytest.fixture
-def house(mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
+def harness(
+    mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Harness]:
     """A loaded view of existing topics."""
     monkeypatch.setattr(commands, "create_topics", lambda *_: None)
-    made = House(mock_kafka, unique("house"))
+    made = Harness(mock_kafka, unique("admin"))
     try:
         assert made.sees(lambda: made.cluster.view.follower.status().state == UP)
         yield made
@@ -106,27 +108,27 @@ def house(mock_kafka: str, unique: Callable[[str], str], monkeypatch: pytest.Mon
         made.cluster.close()
 
 
-def test_records_reach_the_view_and_malformed_ones_are_skipped(house: House) -> None:
-    topics, view = house.topics, house.cluster.view
+def test_records_reach_the_view_and_malformed_ones_are_skipped(harness: Harness) -> None:
+    topics, view = harness.topics, harness.cluster.view
     for topic in (topics.sessions, topics.subscriptions, topics.retained):
-        house.write(topic, b"\xff", b"poison")
-    house.put("id", SESSION)
+        harness.write(topic, b"\xff", b"poison")
+    harness.put("id", SESSION)
     record = RetainedRecord(
         PublishRecord("r", b"kept", qos=1, properties=MessageProperties(content_type="text")), 0, 5
     )
-    house.write(topics.retained, b"r", b"kept", headers=retained_record.encode_headers(record))
-    assert house.sees(lambda: view.sessions.get("id") and view.retained.get("r"))
+    harness.write(topics.retained, b"r", b"kept", headers=retained_record.encode_headers(record))
+    assert harness.sees(lambda: view.sessions.get("id") and view.retained.get("r"))
     with view.reading():
         held = view.retained.get("r")
     assert held is not None
-    whole = house.cluster.payloads.read("r", held.place)
+    whole = harness.cluster.payloads.read("r", held.place)
     assert (whole.payload, whole.properties.content_type) == (b"kept", "text")
 
 
-def test_a_command_is_answered_and_its_effect_awaited(house: House) -> None:
+def test_a_command_is_answered_and_its_effect_awaited(harness: Harness) -> None:
     """Unrelated and malformed replies are skipped, and a command for a reconnecting client is retried."""
-    house.put("id", SESSION)
-    assert house.sees(lambda: house.cluster.view.sessions.get("id"))
+    harness.put("id", SESSION)
+    assert harness.sees(lambda: harness.cluster.view.sessions.get("id"))
     given: list[CommandGiven] = []
 
     def decide(message: Message) -> None:
@@ -134,50 +136,52 @@ def test_a_command_is_answered_and_its_effect_awaited(house: House) -> None:
         assert isinstance(event, CommandGiven)
         assert (message.key(), event.action) == (b"id", DISCONNECT)
         given.append(event)
-        house.write(house.topics.command_answers, b"\xff", b"poison", partition=0)
-        house.answer(CommandAnswer("another's", NO_SESSION))
-        house.answer(CommandAnswer(event.command, MOVED if len(given) < 3 else DONE))
+        harness.write(harness.topics.command_answers, b"\xff", b"poison", partition=0)
+        harness.answer(CommandAnswer("another's", NO_SESSION))
+        harness.answer(CommandAnswer(event.command, MOVED if len(given) < 3 else DONE))
         if len(given) == 3:
-            house.put("id", replace(SESSION, state=OFFLINE, ended_at_ms=9))
+            harness.put("id", replace(SESSION, state=OFFLINE, ended_at_ms=9))
 
-    with house.reading(house.topics.session_requests, decide):
-        house.cluster.disconnect("id")
+    with harness.reading(harness.topics.session_requests, decide):
+        harness.cluster.disconnect("id")
     assert len({event.command for event in given}) == 3
-    assert house.cluster.view.sessions.connected == 0
+    assert harness.cluster.view.sessions.connected == 0
 
 
-def test_command_timeout(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_command_timeout(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(commands, "TIMEOUT_SECONDS", 1.0)
     with pytest.raises(ClusterTimeoutError, match="may still take effect"):
-        house.cluster.commands.send("id", DISCONNECT)
+        harness.cluster.commands.send("id", DISCONNECT)
 
 
-def test_an_answered_command_without_effect_times_out(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_answered_command_without_effect_times_out(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A stalled gateway has the command but has not closed the connection."""
-    house.put("id", SESSION)
-    assert house.sees(lambda: house.cluster.view.sessions.get("id"))
+    harness.put("id", SESSION)
+    assert harness.sees(lambda: harness.cluster.view.sessions.get("id"))
     monkeypatch.setattr(administered, "TIMEOUT_SECONDS", 3.0)
 
     def decide(message: Message) -> None:
         event = session_event.decode_event(message.value())
         assert isinstance(event, CommandGiven)
-        house.answer(CommandAnswer(event.command, DONE))
+        harness.answer(CommandAnswer(event.command, DONE))
 
     with (
-        house.reading(house.topics.session_requests, decide),
+        harness.reading(harness.topics.session_requests, decide),
         pytest.raises(ClusterTimeoutError, match="has not ended yet"),
     ):
-        house.cluster.disconnect("id")
+        harness.cluster.disconnect("id")
 
 
-def test_newest_publish_offsets_per_partition(house: House) -> None:
-    assert set(house.cluster.commands.newest_publishes()) == {-1}
-    house.write(house.topics.publishes, b"t", b"1", partition=1)
-    house.write(house.topics.publishes, b"t", b"2", partition=1)
-    assert house.cluster.commands.newest_publishes()[:2] == (-1, 1)
+def test_newest_publish_offsets_per_partition(harness: Harness) -> None:
+    assert set(harness.cluster.commands.newest_publishes()) == {-1}
+    harness.write(harness.topics.publishes, b"t", b"1", partition=1)
+    harness.write(harness.topics.publishes, b"t", b"2", partition=1)
+    assert harness.cluster.commands.newest_publishes()[:2] == (-1, 1)
 
 
-def test_publishing_waits_for_the_scheduler(house: House) -> None:
+def test_publishing_waits_for_the_scheduler(harness: Harness) -> None:
     taken: list[tuple[int, PublishRecord, int]] = []
 
     def publish(message: Message) -> None:
@@ -188,36 +192,36 @@ def test_publishing_waits_for_the_scheduler(house: House) -> None:
         record = publish_record.decode(topic, message.value(), headers)
         taken.append((message.partition() or 0, record, delayed_record.decode_due(headers)))
         if record.topic == "a/b":
-            house.write(house.topics.delayed, message.key() or b"", None, partition=message.partition())
+            harness.write(harness.topics.delayed, message.key() or b"", None, partition=message.partition())
 
     wanted = PublishRecord("a/b", b"x", qos=2, retain=True, properties=MessageProperties(content_type="t"))
-    with house.reading(house.topics.delayed, publish):
-        due = house.cluster.publisher.publish(wanted)
-        later = house.cluster.publisher.publish(PublishRecord("$delayed/600/c", b"y"))
-    partitions = partition_count(house.kafka, house.topics.delayed)
+    with harness.reading(harness.topics.delayed, publish):
+        due = harness.cluster.publisher.publish(wanted)
+        later = harness.cluster.publisher.publish(PublishRecord("$delayed/600/c", b"y"))
+    partitions = partition_count(harness.kafka, harness.topics.delayed)
     assert taken[0] == (partition_of(b"a/b", partitions), wanted, due)
     assert later - due >= 600_000  # returned without waiting
 
 
-def test_publishing_times_out_without_a_gateway(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_publishing_times_out_without_a_gateway(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(publishing, "TIMEOUT_SECONDS", 1.0)
     with pytest.raises(ClusterTimeoutError, match="Kafka has the message"):
-        house.cluster.publisher.publish(PublishRecord("a", b"x"))
+        harness.cluster.publisher.publish(PublishRecord("a", b"x"))
 
 
 def test_reads_fail_while_kafka_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
     """Reads fail with the cause while the thread keeps retrying."""
-    view, follower = follow_cluster("127.0.0.1:1", KafkaTopics())
-    assert follower.status().state == LOADING
+    view, reader = follow_cluster("127.0.0.1:1", KafkaTopics())
+    assert reader.status().state == LOADING
     with pytest.raises(NotReadyError, match="view is loading"), view.reading():
         pass
 
     def nobody(kafka: str, _topic: str) -> int:
         raise KafkaNotReadyError(f"Kafka at {kafka} does not answer")
 
-    monkeypatch.setattr(following, "partition_count", nobody)
-    follower.start()
-    assert follower.wait_for(lambda: follower.status().state == UNREACHABLE, PATIENCE)
+    monkeypatch.setattr(follower, "partition_count", nobody)
+    reader.start()
+    assert reader.wait_for(lambda: reader.status().state == UNREACHABLE, TIMEOUT)
     with pytest.raises(NotReadyError, match="does not answer"), view.reading():
         pass
-    follower.stop()
+    reader.stop()

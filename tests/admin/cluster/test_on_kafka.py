@@ -18,7 +18,7 @@ from contracts import session_census, state_record
 from contracts.consumer_groups import sessions_group
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
-from tests.admin.cluster.house import GATEWAY, ROUTER
+from tests.admin.cluster.fakes import GATEWAY, ROUTER
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually
 

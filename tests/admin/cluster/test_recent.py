@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from admin.cluster.recent import WINDOW_MS
-from tests.admin.cluster.house import COORDINATOR, GATEWAY, PlayedParts
+from tests.admin.cluster.fakes import COORDINATOR, GATEWAY, FakeParts
 
 
 def test_samples_cover_the_last_15_minutes():
-    parts = PlayedParts()
+    parts = FakeParts()
     for _ in range(20):
         parts.states.clock.now += 60
         parts.states.say(GATEWAY, COORDINATOR)
@@ -18,7 +18,7 @@ def test_samples_cover_the_last_15_minutes():
 
 
 def test_there_is_no_sample_before_kafka_has_answered():
-    parts = PlayedParts()
+    parts = FakeParts()
     parts.states.is_read = False
     parts.cluster.recent.take()
     assert parts.cluster.recent.all() == []

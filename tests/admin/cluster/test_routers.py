@@ -8,14 +8,14 @@ import pytest
 from admin.cluster.overview import overview
 from contracts import state_record
 from contracts.errors import RecordError
-from tests.admin.cluster.house import ACTIVE, GATEWAY, ROUTER, STANDBY, PlayedStates
+from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, STANDBY, FakeStates
 
 SUCCESSOR = replace(STANDBY, state="running", is_active=True, generation=6)
 
 
 @pytest.fixture
 def states():
-    return PlayedStates()
+    return FakeStates()
 
 
 def shown(states, *reports, after=0):

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 from admin.cluster.overview import overview
-from admin.cluster.states import LIVING, SILENT, STOPPED, StateView
+from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from contracts import state_record
 from contracts.session_census import Census
-from contracts.state_record import Authentication, RouterSeen, silent_after
-from tests.admin.cluster.house import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, PlayedParts
+from contracts.state_record import Authentication, RouterSeen, unresponsive_after
+from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
 
 
 def lives(view: StateView) -> dict[str, str]:
-    return {state.node: seen.life for state, seen in view.gateways()}
+    return {state.node: seen.liveness for state, seen in view.gateways()}
 
 
 def test_new_records_are_aged_from_arrival() -> None:
@@ -21,9 +21,9 @@ def test_new_records_are_aged_from_arrival() -> None:
     view = StateView(clock, clock)
     wrong = replace(GATEWAY, at_ms=1)  # a clock that is decades behind
     view.take(*state_record.encode(wrong), is_new=True)
-    assert lives(view) == {"gw1": LIVING}
-    clock.now += silent_after(GATEWAY) + 0.1
-    assert lives(view) == {"gw1": SILENT}
+    assert lives(view) == {"gw1": ALIVE}
+    clock.now += unresponsive_after(GATEWAY) + 0.1
+    assert lives(view) == {"gw1": UNRESPONSIVE}
     view.take(*state_record.encode(replace(wrong, is_stopped=True)), is_new=True)
     assert lives(view) == {"gw1": STOPPED}
 
@@ -35,7 +35,7 @@ def test_initial_records_are_aged_by_timestamp() -> None:
     view.take(
         *state_record.encode(replace(GATEWAY, node="gw2", at_ms=round(1000 * NOW) + 60_000)), is_new=False
     )
-    assert lives(view) == {"gw1": SILENT, "gw2": LIVING}
+    assert lives(view) == {"gw1": UNRESPONSIVE, "gw2": ALIVE}
 
 
 def test_malformed_records_and_tombstones() -> None:
@@ -51,13 +51,11 @@ def test_malformed_records_and_tombstones() -> None:
 
 
 def test_the_overview_sums_running_nodes() -> None:
-    played = PlayedParts()
-    played.states.say(played.other("gw3"))
-    played.states.clock.now += 100
-    played.states.say(
-        GATEWAY, played.other("gw2", connections=5), played.other("gw4", is_stopped=True), ROUTER
-    )
-    found = overview(played.states.view, Census(9, 2))
+    fakes = FakeParts()
+    fakes.states.say(fakes.other("gw3"))
+    fakes.states.clock.now += 100
+    fakes.states.say(GATEWAY, fakes.other("gw2", connections=5), fakes.other("gw4", is_stopped=True), ROUTER)
+    found = overview(fakes.states.view, Census(9, 2))
     assert (found.messages.in_per_s, found.messages.out_per_s, found.messages.dropped_per_s) == (
         20.0,
         40.0,
@@ -73,20 +71,20 @@ def test_the_overview_sums_running_nodes() -> None:
 
 
 def test_warnings() -> None:
-    played = PlayedParts()
-    assert overview(played.states.view, None).warnings == ["No gateway is running."]
-    played.states.say(replace(ROUTER, state="failed", last_failure="it broke"))
-    assert overview(played.states.view, None).warnings[1] == "The router has failed: it broke."
-    played.states.say(replace(ROUTER, quarantine=("tbmq.x",)))
-    played.states.clock.now += 60
-    played.states.say(
+    fakes = FakeParts()
+    assert overview(fakes.states.view, None).warnings == ["No gateway is running."]
+    fakes.states.say(replace(ROUTER, state="failed", last_failure="it broke"))
+    assert overview(fakes.states.view, None).warnings[1] == "The router has failed: it broke."
+    fakes.states.say(replace(ROUTER, quarantine=("tbmq.x",)))
+    fakes.states.clock.now += 60
+    fakes.states.say(
         replace(
             GATEWAY,
             router=RouterSeen(outstanding_probes=11),
             authentication=Authentication(("basic",), "database", "it cannot be"),
         )
     )
-    found = overview(played.states.view, None, "Kafka does not answer")
+    found = overview(fakes.states.view, None, "Kafka does not answer")
     assert found.router.state == "silent"
     assert found.router.backlog is None
     assert found.warnings == [
@@ -110,7 +108,7 @@ def test_a_running_gateway_without_authentication_is_a_security_warning() -> Non
 
 
 def test_a_cluster_needs_both_roles():
-    states = PlayedParts().states
+    states = FakeParts().states
 
     def warnings():
         return [text.partition(":")[0] for text in overview(states.view, None).warnings]
@@ -129,8 +127,8 @@ def test_a_cluster_needs_both_roles():
 
 
 def test_only_an_edge_needs_an_uplink():
-    played = PlayedParts()
-    played.states.say(GATEWAY, EDGE, COORDINATOR)
-    cluster = played.cluster
+    fakes = FakeParts()
+    fakes.states.say(GATEWAY, EDGE, COORDINATOR)
+    cluster = fakes.cluster
     assert cluster.topics.names(cluster.node_roles, "uplink") == ["tbmq.msg.uplink.edge1"]
     assert {cluster.topics.role(topic.name) for topic in cluster.names.of_edge("edge1")} == {"node"}

@@ -25,7 +25,7 @@ _SERVE = """
 import sys, types
 tests = sys.modules["tests"] = types.ModuleType("tests")
 tests.__path__ = [sys.argv[1]]
-from tests.admin.console.played import main
+from tests.admin.console.fake_console import main
 main(*sys.argv[2:])
 """
 

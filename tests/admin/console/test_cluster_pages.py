@@ -7,12 +7,12 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import PATIENCE_MS
+from bench.browser import TIMEOUT_MS
 from identity.roles import Role
 from tests.admin.console.conftest import Visit
 
 pytestmark = pytest.mark.timeout(600)
-expect.set_options(timeout=PATIENCE_MS)
+expect.set_options(timeout=TIMEOUT_MS)
 
 
 def test_inspect_and_manage_a_client(visit: Visit) -> None:

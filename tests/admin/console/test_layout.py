@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from admin.console.navigation import MENU
-from bench.browser import PATIENCE_MS
+from bench.browser import TIMEOUT_MS
 from identity.block_list import Block, Subject
 from identity.blocked import BlockedClients
 from identity.credentials_file import read_credentials
@@ -15,7 +15,7 @@ from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
 
 pytestmark = pytest.mark.timeout(600)
-expect.set_options(timeout=PATIENCE_MS)
+expect.set_options(timeout=TIMEOUT_MS)
 
 PATHS = [place.path for _, places in MENU for place in places] + ["/client?id=lamp-00", "/node?name=gw1"]
 _DARK = ("/", "/clients", "/client?id=lamp-00")

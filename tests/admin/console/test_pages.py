@@ -7,14 +7,14 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from bench.browser import PATIENCE_MS
+from bench.browser import TIMEOUT_MS
 from identity.credentials import X509Credentials
 from identity.roles import Role
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
 
 pytestmark = pytest.mark.timeout(600)
-expect.set_options(timeout=PATIENCE_MS)
+expect.set_options(timeout=TIMEOUT_MS)
 
 
 def test_first_run_login_and_logout(visit: Visit, console: Console) -> None:

@@ -47,16 +47,16 @@ def test_a_missing_acknowledgement_is_a_failure() -> None:
 
 def test_progress_in_a_pipe_is_a_few_lines() -> None:
     console = Console(file=io.StringIO(), width=120, force_terminal=False)
-    with shown_progress(console, 100, 300) as tell:
+    with shown_progress(console, 100, 300) as notify:
         for number in range(1, 101):
-            tell(number, number, 3 * number)
+            notify(number, number, 3 * number)
     assert isinstance(console.file, io.StringIO)
     assert console.file.getvalue().count("\n") == 5
 
 
 def test_progress_in_a_terminal() -> None:
     console = Console(file=io.StringIO(), width=120, force_terminal=True)
-    with shown_progress(console, 100, 300) as tell:
-        tell(50, 40, 110)
+    with shown_progress(console, 100, 300) as notify:
+        notify(50, 40, 110)
     assert isinstance(console.file, io.StringIO)
     assert "110/300" in console.file.getvalue()

@@ -18,17 +18,17 @@ def test_a_seed_fixes_the_junk() -> None:
 
 
 def test_junk_mixes_valid_connects_and_incomplete_packets() -> None:
-    noise, let_in, ended = random.Random(1), 0, 0
+    noise, log_in, ended = random.Random(1), 0, 0
     for _ in range(600):
         chunks = junk_of(noise, "c")
-        let_in += chunks[0] == connect_bytes("c")
+        log_in += chunks[0] == connect_bytes("c")
         server = ServerConnection(ServerLimits())
         for chunk in chunks:
             server.receive_data(chunk, 0.0)
             if server.state is State.AWAITING_ACCEPT:
                 server.accept()
         ended += server.close_wanted
-    assert 200 < let_in < 400
+    assert 200 < log_in < 400
     assert 200 < ended < 500
 
 

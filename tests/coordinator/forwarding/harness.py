@@ -26,7 +26,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec
 from telemetry.counters import Counters
-from tests.edge.gateway.delivery.devices.client import PlayedConnection, message_headers
+from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 from tests.links import FakeLink
 
 TOPICS = KafkaTopics()
@@ -147,7 +147,7 @@ class Edge:
         self._take([Message(value=value) for value in self.world.consume(self.downlink)])
         appended, self.link.appended = self.link.appended, []
         for record in appended:
-            assert record.connection_id == PlayedConnection.id
+            assert record.connection_id == FakeConnection.id
             result = self.result if record.log in self.fenced_logs else Result()
             if result.error is None:
                 self.world.append(record.key, record.value, record.headers)
@@ -159,7 +159,7 @@ class Edge:
         self.link.change_coordinator(services)
 
     def open(self, receive_maximum=10, client_id="c"):
-        self.client = PlayedConnection(client_id, receive_maximum)
+        self.client = FakeConnection(client_id, receive_maximum)
         self.local.add(self.client, "a", Subscription(2))
         self.devices.open(self.client)
 

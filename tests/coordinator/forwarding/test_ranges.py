@@ -15,7 +15,7 @@ from kafkaio.clients import new_producer
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.nodes import Cluster
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 RECORDS: list[tuple[str, int | EventKind]] = [
     ("a", 0), ("b", 0), ("a", 1), ("b", 2), ("a", EventKind.ACKED), ("b", 2), ("a", 1), ("c", 2), ("b", 3),
     ("c", EventKind.CLEARED), ("a", 3), ("a", 4),
@@ -32,7 +32,7 @@ def reader(cluster: Cluster) -> Iterator[OffsetRangeReader]:
         else:
             value, headers = b"%d" % what, message_headers((0, what))
         producer.produce(cluster.topics.persisted, value, client_id.encode(), 0, headers=headers_of(headers))
-    assert not producer.flush(PATIENCE)
+    assert not producer.flush(TIMEOUT)
     reader = OffsetRangeReader(cluster.kafka, cluster.topics.persisted)
     yield reader
     reader.stop()
@@ -52,7 +52,7 @@ def position(next_offset: int) -> Position:
 
 
 def read(reader: OffsetRangeReader, starts: dict[str, Position | None], end: int) -> dict[str, list[int]]:
-    found = reader.thread.submit(reader.read, 0, starts, end).result(PATIENCE)
+    found = reader.thread.submit(reader.read, 0, starts, end).result(TIMEOUT)
     return {client_id: [record.offset for record in records] for client_id, (records, _) in found.items()}
 
 
@@ -81,5 +81,5 @@ def test_probe_records_go_to_no_client(cluster: Cluster, reader: OffsetRangeRead
     for filter in (probe_record.PROBE_KEY, "a"):
         headers = headers_of(message_headers((0, 90), filter=filter))
         producer.produce(cluster.topics.persisted, b"", b"a", 0, headers=headers)
-    assert not producer.flush(PATIENCE)
+    assert not producer.flush(TIMEOUT)
     assert read(reader, {"a": position(12)}, 14) == {"a": [13]}

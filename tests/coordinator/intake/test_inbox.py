@@ -10,7 +10,7 @@ from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.transactions import Transaction
-from tests.live.peers import PATIENCE, Peer, eventually
+from tests.live.peers import TIMEOUT, Peer, eventually
 
 pytestmark = pytest.mark.live
 
@@ -31,7 +31,7 @@ def produce(cluster, *records):
     )
     for key, value, headers in records:
         producer.produce(cluster.topics.inbox, value, key, partition=0, headers=headers)
-    assert producer.flush(PATIENCE) == 0
+    assert producer.flush(TIMEOUT) == 0
 
 
 def committed(cluster, topic):

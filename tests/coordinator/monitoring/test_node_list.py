@@ -10,10 +10,10 @@ from coordinator.services import Services
 from tests.links import FakeLink
 
 
-@pytest.mark.parametrize(("living", "expected"), [(None, b"gw1"), ({"gw2"}, b"gw1,gw2")])
-async def test_the_node_list_is_published_at_startup_and_when_edges_join(living, expected):
+@pytest.mark.parametrize(("live_nodes", "expected"), [(None, b"gw1"), ({"gw2"}, b"gw1,gw2")])
+async def test_the_node_list_is_published_at_startup_and_when_edges_join(live_nodes, expected):
     services, published = Services(), []
-    NodeList("gw1", 60.0, services, lambda: living, published.append).start()
+    NodeList("gw1", 60.0, services, lambda: live_nodes, published.append).start()
     first = published.pop()
     assert (first.topic, first.payload, first.retain) == ("$SYS/brokers", expected, True)
     first.settle(Result())

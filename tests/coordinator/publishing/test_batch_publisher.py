@@ -17,8 +17,8 @@ from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS
 from contracts.retained_record import subscriptions_header
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed, InboundExchange
 from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import DelayedPublisher, SpooledMessage
 from coordinator.publishing.exchange_search import ExchangeSearch
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from kafkaio.clients import new_transactional_producer

@@ -9,7 +9,7 @@ from contracts.link.publishing import AwaitRouter
 from coordinator.publishing.edge_probes import EdgeProbes
 from coordinator.services import Services
 from edge.gateway.publish.probes import Probes
-from tests.edge.gateway.publish.harness import PlayedKafka
+from tests.edge.gateway.publish.harness import FakeKafka
 from tests.links import FakeLink
 from tests.live.peers import eventually
 
@@ -17,7 +17,7 @@ from tests.live.peers import eventually
 class Coordinator:
     def __init__(self):
         self.topics, self.partitions = SimpleNamespace(publishes="all"), {"all": 2}
-        self.appender, self.services = PlayedKafka(), Services()
+        self.appender, self.services = FakeKafka(), Services()
         self.probes = EdgeProbes(self)
 
     async def acknowledge(self, error=None):

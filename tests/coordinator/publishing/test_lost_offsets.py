@@ -11,7 +11,7 @@ from admin.stack.gateway import MqttAddress
 from contracts import state_record
 from contracts.kafka_topics import KafkaTopics
 from coordinator.publishing.lost_offsets import check_offsets
-from coordinator.publishing.probing import Prober
+from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.settings.config import GatewayConfig

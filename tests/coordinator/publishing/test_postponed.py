@@ -7,7 +7,7 @@ from contracts.route_table import DEVICE
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from tests.edge.gateway.publish.harness import PlayedConnection, Setting
+from tests.edge.gateway.publish.harness import FakeConnection, Setting
 from tests.live.peers import eventually
 
 TOPIC = "t" * 44
@@ -40,7 +40,7 @@ async def test_a_publish_waits_in_order_until_its_routes_fit():
     setting = fleet(50_000)
     setting.publish(1, payload=b"first", topic=TOPIC)
     setting.publish(2, payload=b"second")
-    setting.ingress.submit(PlayedConnection("other"), Publish(TOPIC, b"QoS 0 takes node routes only"))
+    setting.ingress.submit(FakeConnection("other"), Publish(TOPIC, b"QoS 0 takes node routes only"))
     setting.release()
     assert (len(payloads(setting)), setting.connection.confirmed) == (1, [])
 
@@ -71,7 +71,7 @@ async def test_a_waiting_will_is_left_to_the_owner_when_the_session_is_lost():
 
 async def test_waiting_publishes_are_bounded_and_pause_no_other_client():
     setting = fleet(20_000, max_held=65_536)
-    clients = [PlayedConnection(str(number)) for number in range(33)]
+    clients = [FakeConnection(str(number)) for number in range(33)]
     for client in clients:
         setting.ingress.submit(client, Publish(TOPIC, bytes(1_536), 1, packet_id=1))
         setting.release()

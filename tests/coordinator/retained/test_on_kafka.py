@@ -27,7 +27,7 @@ from tests.nodes import Cluster
 
 pytestmark = pytest.mark.live
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 PARTITIONS = 4
 
 
@@ -64,14 +64,14 @@ class Node:
         """Wait until the view has every record that is already durable."""
         passed = asyncio.Event()
         self.service._barrier.enter(passed.set)
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             await passed.wait()
 
     async def append(self, *records: RetainedRecord) -> None:
         for record in records:
             done = asyncio.get_running_loop().create_future()
             self.service.writer.append_again(record, done.set_result)
-            assert await asyncio.wait_for(done, PATIENCE) is None
+            assert await asyncio.wait_for(done, TIMEOUT) is None
         await self.caught_up()
 
     def held(self, topic: str) -> int | None:
@@ -79,7 +79,7 @@ class Node:
         return None if found is None else found.offset
 
     async def stop(self) -> None:
-        self.appender.flush(PATIENCE)
+        self.appender.flush(TIMEOUT)
         await self.service.stop()
 
 
@@ -88,7 +88,7 @@ def in_log(cluster: Cluster, topic: str) -> list[tuple[int, bool]]:
     consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.retained, partition_of(topic.encode(), PARTITIONS), 0)])
     found = []
-    while (message := consumer.poll(PATIENCE)) is not None and message.error() is None:
+    while (message := consumer.poll(TIMEOUT)) is not None and message.error() is None:
         if message.key() == topic.encode():
             record = retained_record.decode(message.key(), message.value(), record_headers(message))
             found.append((record.offset, message.value() is None))
@@ -101,7 +101,7 @@ Starting = Callable[[str], Awaitable[Node]]
 
 @pytest.fixture
 async def start(cluster, monkeypatch):
-    monkeypatch.setattr(repairs, "_DELAY", (PATIENCE, PATIENCE))
+    monkeypatch.setattr(repairs, "_DELAY", (TIMEOUT, TIMEOUT))
     nodes: list[Node] = []
 
     async def start_one(node: str) -> Node:
@@ -176,11 +176,11 @@ async def test_a_killed_gateways_publish_is_retained_on_recovery(cluster: Cluste
             publish_record.encode_headers(record),
             partial(noted, durable),
         )
-        await asyncio.wait_for(durable.wait(), PATIENCE)
+        await asyncio.wait_for(durable.wait(), TIMEOUT)
     consumer = new_consumer(cluster.kafka, {"enable.partition.eof": True})
     consumer.assign([TopicPartition(cluster.topics.publishes, partition, 0) for partition in range(3)])
     while len(published) < 3:
-        message = consumer.poll(PATIENCE)
+        message = consumer.poll(TIMEOUT)
         assert message is not None
         if message.error() is None:
             published.append(message)
@@ -197,12 +197,12 @@ async def test_a_killed_gateways_publish_is_retained_on_recovery(cluster: Cluste
 async def test_the_barrier_waits_for_a_record_behind_an_open_transaction(cluster, start, commits):
     node = await start("gw1")
     producer = new_producer(cluster.kafka, {"transactional.id": cluster.topics.retained})
-    producer.init_transactions(PATIENCE)
+    producer.init_transactions(TIMEOUT)
     producer.begin_transaction()
     producer.produce(
         cluster.topics.retained, b"x", b"t", headers=retained_record.encode_headers(retained("t", 9))
     )
-    producer.flush(PATIENCE)
+    producer.flush(TIMEOUT)
     queried, when_reached = asyncio.Event(), node.service._tail.when_reached
 
     def observed(*arguments):
@@ -213,7 +213,7 @@ async def test_the_barrier_waits_for_a_record_behind_an_open_transaction(cluster
     appending = asyncio.create_task(node.append(retained("t", 5, node="gw2")))
     await queried.wait()
     assert not appending.done()
-    (producer.commit_transaction if commits else producer.abort_transaction)(PATIENCE)
+    (producer.commit_transaction if commits else producer.abort_transaction)(TIMEOUT)
     await appending
     assert node.held("t") == (9 if commits else 5)
     await node.caught_up()  # the log now ends with a marker

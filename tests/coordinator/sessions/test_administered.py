@@ -10,7 +10,7 @@ import pytest
 
 from admin.clients.administered import AdministeredClients, open_clients
 from admin.clients.errors import ConflictError, NotFoundError
-from admin.clients.following import UP
+from admin.clients.follower import UP
 from admin.demo.client import Client
 from admin.stack.gateway import MqttAddress
 from contracts.publish_record import PublishRecord
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.live, pytest.mark.timeout(400)]
 
 T = TypeVar("T")
-PATIENCE = 120.0
+TIMEOUT = 120.0
 
 
 @pytest.fixture
@@ -57,11 +57,11 @@ class Visitor:
 
     async def end(self) -> int | None:
         """The reason code that ended its connection."""
-        return await asyncio.wait_for(asyncio.shield(self.client.ended), PATIENCE)
+        return await asyncio.wait_for(asyncio.shield(self.client.ended), TIMEOUT)
 
     async def next(self) -> Publish:
         """The next message received."""
-        return await asyncio.wait_for(self.messages.get(), PATIENCE)
+        return await asyncio.wait_for(self.messages.get(), TIMEOUT)
 
 
 class Operator:
@@ -81,7 +81,7 @@ class Operator:
             found = view.sessions.get(client_id)
             return found is not None and predicate(found)
 
-        assert await self.do(view.follower.wait_for, is_there, PATIENCE)
+        assert await self.do(view.follower.wait_for, is_there, TIMEOUT)
         session = view.sessions.get(client_id)
         assert session is not None
         return session
@@ -101,7 +101,7 @@ async def test_a_session_is_administered_from_connect_to_removal(
     (_, one), (_, other) = await start("gw1", role=role), await start("gw2", role=role)
     operator, cluster, name = Operator(administered), administered, unique("dev/ü")
     assert await operator.do(
-        cluster.view.follower.wait_for, lambda: cluster.view.follower.status().state == UP, PATIENCE
+        cluster.view.follower.wait_for, lambda: cluster.view.follower.status().state == UP, TIMEOUT
     )
 
     # the session is visible
@@ -143,14 +143,14 @@ async def test_a_session_is_administered_from_connect_to_removal(
     assert await operator.do(
         cluster.view.follower.wait_for,
         lambda: operator.subscriptions(name) == [("away/#", 1, "device", "gw2")],
-        PATIENCE,
+        TIMEOUT,
     )
 
     # the session is removed
     await operator.do(cluster.clear, name)
     assert await visitor.end() == 0x98
     assert await operator.do(
-        cluster.view.follower.wait_for, lambda: not cluster.view.subscriptions.count(name), PATIENCE
+        cluster.view.follower.wait_for, lambda: not cluster.view.subscriptions.count(name), TIMEOUT
     )
     with pytest.raises(NotFoundError):
         await operator.do(cluster.clear, name)

@@ -57,7 +57,7 @@ def test_an_edge_is_lost_only_when_its_lease_ends(fake, end):
     fake.lease()
     fake.write(b"not JSON")
     assert fake.lost() == set()
-    assert (fake.liveness.members, fake.liveness.living) == ({"gw1"}, {"gw1", "edge1"})
+    assert (fake.liveness.members, fake.liveness.live_nodes) == ({"gw1"}, {"gw1", "edge1"})
     fake.lease(**end)
     assert fake.lost() == {EDGE}
 

@@ -72,10 +72,10 @@ async def remote_keys(
     clock: Clock,
     *,
     ca_file: Path | None = None,
-    patience: float = 5.0,
+    seconds: float = 5.0,
     max_body: int = 10_000,
 ) -> AsyncIterator[RemoteKeys]:
-    http = BoundedHttp(timeout=patience, max_body=max_body, ca_file=ca_file)
+    http = BoundedHttp(timeout=seconds, max_body=max_body, ca_file=ca_file)
     keys = RemoteKeys(
         f"{server.url}/jwks",
         http,
@@ -212,7 +212,7 @@ async def test_a_malformed_key_set_gives_no_key(server: Loopback, reply: Reply) 
 async def test_a_hung_server_times_out(server: Loopback, published: Published) -> None:
     may_answer = threading.Event()
     server.answer = lambda request: published(request) if may_answer.wait(20) else Reply(status=500)
-    async with remote_keys(server, Clock(), patience=0.1) as keys:
+    async with remote_keys(server, Clock(), seconds=0.1) as keys:
         with pytest.raises(KeysUnavailableError):
             await keys.find("one", "RS256")
     may_answer.set()
@@ -233,7 +233,7 @@ async def test_a_trickling_response_times_out() -> None:
 
     server = await asyncio.start_server(drip, "127.0.0.1", 0)
     url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-    async with server, remote_keys(Loopback(url, Published()), Clock(), patience=0.3) as keys:
+    async with server, remote_keys(Loopback(url, Published()), Clock(), seconds=0.3) as keys:
         with pytest.raises(KeysUnavailableError):
             await asyncio.wait_for(keys.find("one", "RS256"), 20)
         await asyncio.wait_for(is_over.wait(), 20)

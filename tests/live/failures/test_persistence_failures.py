@@ -19,7 +19,7 @@ from tests.live.peers import Peer
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 MESSAGES = 160
 
 
@@ -44,7 +44,7 @@ class Subscriber:
         self._client.connect(address.host, address.port)
         self._client.loop_start()
         self._client.subscribe(topic, 2)
-        assert self._is_subscribed.wait(PATIENCE)
+        assert self._is_subscribed.wait(TIMEOUT)
 
     def stop(self) -> None:
         self._client.on_disconnect = None
@@ -55,7 +55,7 @@ class Subscriber:
         """Wait for `count` messages including `last`; QoS 1 may deliver duplicates."""
         with self._changed:
             came = self._changed.wait_for(
-                lambda: len(self.payloads) >= count and last in self.payloads, PATIENCE
+                lambda: len(self.payloads) >= count and last in self.payloads, TIMEOUT
             )
         assert came, f"{len(self.payloads)} of {count} came"
 

@@ -20,7 +20,7 @@ MESSAGES, BYTES = 400_000, 1_024
 """In the JVM's memory they would take more than the 640 MiB that it has."""
 WANTED_EVERY = 200
 LIVE = 100
-PATIENCE = 300.0
+TIMEOUT = 300.0
 
 
 async def test_a_backlog_larger_than_the_heap_drains(
@@ -32,15 +32,15 @@ async def test_a_backlog_larger_than_the_heap_drains(
     await asyncio.to_thread(pile_up, stack.kafka, topic)
     restarts = stack.kill("router")
     live = asyncio.create_task(publish_live(publisher, f"{topic}/live"))
-    came = await subscriber.take(MESSAGES // WANTED_EVERY + LIVE, PATIENCE)
+    came = await subscriber.take(MESSAGES // WANTED_EVERY + LIVE, TIMEOUT)
     await live
     for name, wanted in (("pile", range(0, MESSAGES, WANTED_EVERY)), ("live", range(LIVE))):
         numbers = [int(message.payload.split()[0]) for message in came if message.topic == f"{topic}/{name}"]
         assert numbers == list(wanted)
-    await asyncio.to_thread(stack.wait_restarted, "router", restarts, PATIENCE)
+    await asyncio.to_thread(stack.wait_restarted, "router", restarts, TIMEOUT)
     # The router has caught up and has not crashed.
     await publisher.publish(f"{topic}/live", "end")
-    assert await subscriber.payloads(1, PATIENCE) == ["end"]
+    assert await subscriber.payloads(1, TIMEOUT) == ["end"]
     assert stack.restarts("router") == restarts + 1
 
 
@@ -66,7 +66,7 @@ def pile_up(kafka: str, topic: str) -> None:
                 break
             except BufferError:
                 producer.poll(0.1)
-    assert producer.flush(PATIENCE) == 0
+    assert producer.flush(TIMEOUT) == 0
 
 
 async def publish_live(publisher: Peer, topic: str) -> None:

@@ -14,7 +14,7 @@ from tests.live.peers import eventually, sibling, within
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(900, func_only=True)]
 
-PATIENCE = 150.0
+TIMEOUT = 150.0
 NEW_TABLES = 2
 """The first reload adds the in-band routes to the table and drops the removed ones."""
 
@@ -46,12 +46,12 @@ async def test_subscription_changes_hold_across_table_reloads(
 
     async def next_table() -> None:
         at_first = generation(stack)
-        await eventually(lambda: generation(stack) > at_first, "the router reads its table", PATIENCE)
+        await eventually(lambda: generation(stack) > at_first, "the router reads its table", TIMEOUT)
 
     await next_table()  # All of that is in the table now.
     await publish("before")
     for peer, qos in ((steady, 2), (gone, 2), (raised, 0), (lowered, 2), (expiring, 2)):
-        [message] = await peer.take(1, PATIENCE)
+        [message] = await peer.take(1, TIMEOUT)
         assert (message.payload, message.qos) == (b"before", qos)
     await new.subscribe(topic, qos=1)
     assert await gone.unsubscribe(topic) == (0,)
@@ -66,13 +66,13 @@ async def test_subscription_changes_hold_across_table_reloads(
         if moment != moments[-1]:
             await next_table()
     for peer, qos in ((steady, 2), (new, 1), (raised, 1), (lowered, 0)):
-        came = await peer.take(len(moments), PATIENCE)
+        came = await peer.take(len(moments), TIMEOUT)
         assert [(message.payload.decode(), message.qos) for message in came] == [(m, qos) for m in moments]
     # Only the final messages arrived.
-    assert await gone.payloads(len(moments), PATIENCE) == moments
+    assert await gone.payloads(len(moments), TIMEOUT) == moments
     assert not gone.inbox
     back = await connect(gw2, client_id=client_id, clean_start=False, properties=short)
     await back.subscribe(fence)
     await publish("end")
-    assert await back.payloads(1, PATIENCE) == ["end"]
+    assert await back.payloads(1, TIMEOUT) == ["end"]
     assert stack.restarts("router") == restarts

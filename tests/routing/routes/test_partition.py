@@ -25,7 +25,7 @@ from tests.new_topics import await_empty
 from tests.routing.broker import Broker
 
 pytestmark = pytest.mark.live
-PATIENCE = 60  # seconds for Kafka, on a machine that is busy with other tests
+TIMEOUT = 60  # seconds for Kafka, on a machine that is busy with other tests
 P = subscription_partition("a", 2)
 
 
@@ -161,7 +161,7 @@ def test_a_topic_that_was_created_again_is_another_topic(broker: Broker, table: 
     assert rows(table) == ({("a", "n1")}, 1)
     broker.delete(broker.topics.subscriptions)
     again = broker.topics.shared(2, 2)[1]
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while True:
         try:
             broker.create(again)
@@ -243,7 +243,7 @@ def test_a_persistent_client_is_routed_to_though_its_node_is_gone(
     broker.flush()
     assert kinds(table) == {("device", "c1"), ("device", "ghost"), ("node0", "n1")}
     broker.delete(broker.topics.persisted)
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while kinds(table) != {("node0", "n1")}:
         assert time.monotonic() < until
 
@@ -306,7 +306,7 @@ def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, s
         "min.cleanable.dirty.ratio": "0.001",
         "min.compaction.lag.ms": "0",
     }
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while True:
         try:
             broker.create(type(subscriptions)(subscriptions.name, 2, fast))
@@ -331,7 +331,7 @@ def test_gaps_of_compaction_and_transactions(kafka: LiveKafka, broker: Broker, s
     write("aborted", "n2")
     producer.flush(20)
     producer.abort_transaction(20)
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while table.read().offset < 152:
         assert time.monotonic() < until
     before = rows(table)

@@ -22,7 +22,7 @@ from tests.routing.broker import Broker
 
 pytestmark = pytest.mark.live
 P = subscription_partition("a", 2)
-PATIENCE = 90
+TIMEOUT = 90
 
 
 @pytest.fixture
@@ -135,7 +135,7 @@ def test_changes_as_a_batch_and_as_a_stream(
     def drain() -> list[tuple[Any, ...]]:
         writer = changes.writeStream.option("checkpointLocation", str(tmp_path / "checkpoint"))
         query = writer.trigger(availableNow=True).start(str(tmp_path / "changes"), format="parquet")
-        assert query.awaitTermination(PATIENCE)
+        assert query.awaitTermination(TIMEOUT)
         return of(spark.read.parquet(str(tmp_path / "changes")))
 
     assert drain() == told
@@ -151,7 +151,7 @@ def test_unsupported_views_are_rejected(
         table(view="clients").collect()
     stream = spark.readStream.format("mqtt_routes").option("kafka", broker.bootstrap).load()
     with pytest.raises(Exception, match='"view", "changes"'):
-        stream.writeStream.format("noop").start().awaitTermination(PATIENCE)
+        stream.writeStream.format("noop").start().awaitTermination(TIMEOUT)
 
 
 def test_a_position_affected_by_compaction_is_rejected(
@@ -180,7 +180,7 @@ def test_a_position_affected_by_compaction_is_rejected(
     assert nodes(2) == {"n1", "n2"}
     put("c1", "n3")
     assert nodes(2) == {"n1", "n2"}  # What replaced it is in the active segment, which is never compacted.
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     number = 3
     while nodes(2, is_proved=True) != {"n2"}:
         assert time.monotonic() < until, "Kafka did not compact"

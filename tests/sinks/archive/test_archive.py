@@ -29,7 +29,7 @@ from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes
 
 pytestmark = pytest.mark.live
 
-PATIENCE = 150.0
+TIMEOUT = 150.0
 AT_ONCE = CompactionSettings(settle_seconds=0, grace_seconds=0)
 
 
@@ -179,7 +179,7 @@ def test_the_archive_can_be_routed(spark: SparkSession, publishes: Publishes, tm
 
 def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
     """Wait for a commit to reach the target, polling its file because the job is another process."""
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while True:
         numbers = sorted(int(path.stem) for path in (place / "_spark_metadata").glob("[0-9]*.compact"))
         positions = {}

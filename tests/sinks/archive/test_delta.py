@@ -32,7 +32,7 @@ from tests.spark_session import submit_environment
 
 pytestmark = pytest.mark.live
 
-PATIENCE = 300.0
+TIMEOUT = 300.0
 
 
 class Table:
@@ -80,7 +80,7 @@ class Table:
 
 
 def wait_for(holds: Callable[[], bool]) -> None:
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while not holds():
         assert time.monotonic() < until
         time.sleep(0.05)  # no change notification, so poll
@@ -111,7 +111,7 @@ def test_a_kill_causes_no_loss_or_duplicates(publishes: Publishes, tmp_path: Pat
         wait_for(lambda: table.has(publishes))
         wait_for(lambda: table.compactions() > compactions)
         process.send_signal(signal.SIGTERM)
-        assert process.wait(PATIENCE) == 0
+        assert process.wait(TIMEOUT) == 0
     assert table.rows() == sorted(publishes.written)
     assert set(table.operations()) == {"WRITE", "OPTIMIZE"}
     publishes.create(publishes.topics.subscriptions)

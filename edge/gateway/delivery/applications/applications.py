@@ -14,8 +14,8 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
+from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.readers import Readers
-from edge.gateway.delivery.applications.reporting import ProgressReporter
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender

@@ -18,8 +18,8 @@ from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
 from edge.gateway.delivery.applications.pacing import BacklogRate
+from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.reading import Reading, Verdict
-from edge.gateway.delivery.applications.reporting import ProgressReporter
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from kafkaio import Message as KafkaMessage

@@ -12,7 +12,7 @@ from contracts.link.leases import Fence
 from coordinator.services import Services
 from coordinator.shares.applications import service
 from edge.gateway.subscriptions.share_members import ShareMembers
-from tests.edge.gateway.subscriptions.harness import PlayedClient, idle
+from tests.edge.gateway.subscriptions.harness import FakeClient, idle
 from tests.links import FakeLink
 
 GROUP = "$share/g/t"
@@ -25,7 +25,7 @@ class Coordinator:
 
     def edge(self, node="edge1"):
         link = FakeLink(self.services, node=node, is_remote=True)
-        members, client = ShareMembers(link), PlayedClient()
+        members, client = ShareMembers(link), FakeClient()
         members.join(client, GROUP, 1)
         return link, members, client
 

@@ -19,7 +19,7 @@ from identity.errors import DatabaseUrlError, InvalidError
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
-from tests.edge.gateway.access.house import V3_1_1, V5, Guarded
+from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded
 from tests.live.peers import eventually
 
 
@@ -36,23 +36,25 @@ async def test_passwords_rules_and_blocks(tmp_path: Path, monkeypatch: pytest.Mo
             client_type=ClientType.APPLICATION,
         )
     )
-    house = Guarded()
-    house.access = open_access(url, house.counters, 30, house.clients.connect, house.dropped.append)
-    await house.access.start()
+    harness = Guarded()
+    harness.access = open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)
+    await harness.access.start()
     for version, wrong, none in ((V5, 0x86, 0x87), (V3_1_1, 4, 5)):
         for password in (b"wrong", b"", None):
-            assert await house.code(house.connect("c", version, user_name="ann", password=password)) == wrong
-        assert await house.code(house.connect("c", version)) == none
-    ann = await house.accept("c", user_name="ann", password=b"right")
+            assert (
+                await harness.code(harness.connect("c", version, user_name="ann", password=password)) == wrong
+            )
+        assert await harness.code(harness.connect("c", version)) == none
+    ann = await harness.accept("c", user_name="ann", password=b"right")
     assert (ann.client_type, ann.permissions) == ("APPLICATION", None)
     stored.change_rules({"ann": lambda rules: replace(rules, subscribe=("a",))})
-    await eventually(lambda: house.dropped == [ann], "the rules have changed")
+    await eventually(lambda: harness.dropped == [ann], "the rules have changed")
     assert ann.permissions is not None
     assert ann.permissions.publish("anything") is not None
     BlockedClients(database).put([Block(Subject.USERNAME, "ann")])
-    await eventually(lambda: house.state(ann) is State.CLOSED, "ann is blocked")
-    assert await house.farewell(ann) == ReasonCode.ADMINISTRATIVE_ACTION
-    await house.access.close()
+    await eventually(lambda: harness.state(ann) is State.CLOSED, "ann is blocked")
+    assert await harness.farewell(ann) == ReasonCode.ADMINISTRATIVE_ACTION
+    await harness.access.close()
     [line] = UnauthorizedClients(database).list()
     assert (line.client_id, line.attempts) == ("c", 8)
     database.close()
@@ -62,16 +64,16 @@ async def test_blocks_without_providers(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/identity.db"
     database = open_database(url)
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "bad")])
-    house = Guarded()
-    house.access = open_access(url, house.counters, 30, house.clients.connect, house.dropped.append)
-    await house.access.start()
-    assert await house.code(house.connect("bad")) == ReasonCode.BANNED
-    good = await house.accept("good")
+    harness = Guarded()
+    harness.access = open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)
+    await harness.access.start()
+    assert await harness.code(harness.connect("bad")) == ReasonCode.BANNED
+    good = await harness.accept("good")
     assert (good.client_type, good.permissions) == (None, None)
     StoredCredentials(database).add(BasicCredentials(name="x", username="x", rules=Rules((), ())))
     BlockedClients(database).put([Block(Subject.CLIENT_ID, "g.*", True)])
-    await eventually(lambda: house.state(good) is State.CLOSED, "it is blocked, too")
-    await house.access.close()
+    await eventually(lambda: harness.state(good) is State.CLOSED, "it is blocked, too")
+    await harness.access.close()
     database.close()
 
 
@@ -83,6 +85,6 @@ async def test_invalid_access_configuration_raises(
     monkeypatch: pytest.MonkeyPatch, providers: str, url: str | None, error: type[Exception]
 ) -> None:
     monkeypatch.setenv("SLUICEMQ_AUTH_PROVIDERS", providers)
-    house = Guarded()
+    harness = Guarded()
     with pytest.raises(error):
-        open_access(url, house.counters, 30, house.clients.connect, house.dropped.append)
+        open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)

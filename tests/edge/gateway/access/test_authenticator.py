@@ -16,26 +16,26 @@ from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from identity.answers import ClientType, Failure, Rules, Skipped, Success
-from tests.edge.gateway.access.house import V3_1_1, V5, Guarded, PlayedProvider, Quick, allowing, turns, until
+from tests.edge.gateway.access.harness import V3_1_1, V5, FakeProvider, Guarded, Quick, allowing, turns, until
 
 SUCCESS = Success(ClientType.DEVICE, Rules(), "test")
 
 
 async def test_a_session_is_requested_only_after_authentication() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    connection = house.connect(user_name="ann", password=b"secret")
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    connection = harness.connect(user_name="ann", password=b"secret")
     await provider.until_asked(1)
-    assert house.said == []
+    assert harness.said == []
     attempt = provider.asked[0]
     assert (attempt.client_id, attempt.username, attempt.password) == ("id", "ann", b"secret")
     provider.answers[0].set_result(Success(ClientType.APPLICATION, Rules(), "test"))
-    await until(lambda: len(house.said) == 1)
-    [asked] = house.said
+    await until(lambda: len(harness.said) == 1)
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
     assert asked.client_type == APPLICATION
-    house.grant()
-    assert house.state(connection) is State.CONNECTED
+    harness.grant()
+    assert harness.state(connection) is State.CONNECTED
     assert connection.permissions is None
 
 
@@ -52,86 +52,86 @@ async def test_a_session_is_requested_only_after_authentication() -> None:
 async def test_rejected_clients_get_the_matching_connack_code(
     version: ProtocolVersion, answer: Failure | Skipped, fields: dict[str, Any], codes: tuple[int, int]
 ) -> None:
-    house = Guarded(Quick(lambda _: answer))
-    connection = house.connect(version=version, **fields)
-    await until(lambda: house.state(connection) is State.CLOSED)
-    assert await house.code(connection) == codes[version is V3_1_1]
-    assert (house.said, house.counters.unauthorized, house.counters.refused) == ([], 1, 1)
+    harness = Guarded(Quick(lambda _: answer))
+    connection = harness.connect(version=version, **fields)
+    await until(lambda: harness.state(connection) is State.CLOSED)
+    assert await harness.code(connection) == codes[version is V3_1_1]
+    assert (harness.said, harness.counters.unauthorized, harness.counters.refused) == ([], 1, 1)
 
 
 async def test_authentication_stops_when_the_client_disconnects() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    connection = house.connect()
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    connection = harness.connect()
     await provider.until_asked(1)
     connection.eof_received()
     async with asyncio.timeout(120):
         await provider.was_cancelled.wait()
-    assert house.said == []
+    assert harness.said == []
 
 
 async def test_an_authentication_timeout_is_reported_to_the_client() -> None:
-    house = Guarded(PlayedProvider(), timeout=0.01)
-    connection = house.connect(version=V3_1_1)
+    harness = Guarded(FakeProvider(), timeout=0.01)
+    connection = harness.connect(version=V3_1_1)
     async with asyncio.timeout(120):
-        await house.over[connection].wait()
-    assert await house.code(connection) == 3
+        await harness.over[connection].wait()
+    assert await harness.code(connection) == 3
 
 
 async def test_a_failing_provider_accepts_nobody() -> None:
     def broken(_: object) -> Success:
         raise RuntimeError
 
-    house = Guarded(Quick(broken))
-    connection = house.connect()
-    await until(lambda: house.state(connection) is State.CLOSED)
-    assert await house.code(connection) == 0x88
+    harness = Guarded(Quick(broken))
+    connection = harness.connect()
+    await until(lambda: harness.state(connection) is State.CLOSED)
+    assert await harness.code(connection) == 0x88
 
 
 async def test_an_unauthenticated_client_cannot_take_over_a_session() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    house.connect("victim")
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    harness.connect("victim")
     await provider.until_asked(1)
     provider.answers[0].set_result(SUCCESS)
-    await until(lambda: len(house.said) == 1)
-    house.grant()
-    victim = house.registry.connected("victim")
-    thief = house.connect("victim")
+    await until(lambda: len(harness.said) == 1)
+    harness.grant()
+    victim = harness.registry.connected("victim")
+    thief = harness.connect("victim")
     await provider.until_asked(2)
-    assert house.registry.connected("victim") is victim
+    assert harness.registry.connected("victim") is victim
     provider.answers[1].set_result(Failure("wrong"))
-    await until(lambda: house.state(thief) is State.CLOSED)
-    assert house.registry.connected("victim") is victim
+    await until(lambda: harness.state(thief) is State.CLOSED)
+    assert harness.registry.connected("victim") is victim
 
 
 async def test_the_newest_connection_wins_whichever_authenticates_first() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    first, second = house.connect(), house.connect()
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    first, second = harness.connect(), harness.connect()
     await provider.until_asked(2)
     provider.answers[1].set_result(SUCCESS)
-    await until(lambda: len(house.said) == 1)
-    house.grant()
+    await until(lambda: len(harness.said) == 1)
+    harness.grant()
     provider.answers[0].set_result(SUCCESS)
-    await until(lambda: house.state(first) is State.CLOSED)
-    assert await house.code(first) == ReasonCode.UNSPECIFIED_ERROR  # CONNACK has no code for a takeover
-    assert house.state(second) is State.CONNECTED
-    assert house.words() == ["ConnectRequested"]
+    await until(lambda: harness.state(first) is State.CLOSED)
+    assert await harness.code(first) == ReasonCode.UNSPECIFIED_ERROR  # CONNACK has no code for a takeover
+    assert harness.state(second) is State.CONNECTED
+    assert harness.words() == ["ConnectRequested"]
 
 
 async def test_the_second_connection_takes_over_when_authenticated_in_order() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    first, second = house.connect(), house.connect()
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    first, second = harness.connect(), harness.connect()
     await provider.until_asked(2)
     provider.answers[0].set_result(SUCCESS)
-    await until(lambda: len(house.said) == 1)
-    house.grant()
+    await until(lambda: len(harness.said) == 1)
+    harness.grant()
     provider.answers[1].set_result(SUCCESS)
-    await until(lambda: house.state(first) is State.CLOSED)
-    house.grant()
-    assert house.state(second) is State.CONNECTED
+    await until(lambda: harness.state(first) is State.CLOSED)
+    harness.grant()
+    assert harness.state(second) is State.CONNECTED
 
 
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x87), (V3_1_1, 5)])
@@ -139,73 +139,73 @@ async def test_the_second_connection_takes_over_when_authenticated_in_order() ->
 async def test_a_will_is_authorized_like_a_publish(
     version: ProtocolVersion, code: int, delay: int | None
 ) -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
+    provider = FakeProvider()
+    harness = Guarded(provider)
     success = Success(ClientType.DEVICE, Rules(publish=("mine/.*",)), "test")
     delayed = Properties(will_delay_interval=delay if version is V5 else None)
     for number, (topic, expected) in enumerate((("theirs/a", code), ("mine/a", 0))):
-        connection = house.connect(version=version, will=Will(topic, b"", properties=delayed))
+        connection = harness.connect(version=version, will=Will(topic, b"", properties=delayed))
         await provider.until_asked(number + 1)
         await turns(3)  # so that the CONNECT's own loop iteration cannot flush the response
         provider.answers[number].set_result(success)
         if expected == 0:
-            await until(lambda: len(house.said) == 1)
-            house.grant()
-        assert await house.code(connection) == expected
+            await until(lambda: len(harness.said) == 1)
+            harness.grant()
+        assert await harness.code(connection) == expected
 
 
 async def test_a_connection_closes_when_its_credentials_expire() -> None:
-    house = Guarded(allowing(expires_at=time.time() + 1.0))
-    connection = await house.accept()
+    harness = Guarded(allowing(expires_at=time.time() + 1.0))
+    connection = await harness.accept()
     async with asyncio.timeout(120):
-        await house.over[connection].wait()
-    assert await house.farewell(connection) == ReasonCode.NOT_AUTHORIZED
+        await harness.over[connection].wait()
+    assert await harness.farewell(connection) == ReasonCode.NOT_AUTHORIZED
 
 
 async def test_expired_credentials_are_rejected() -> None:
-    house = Guarded(allowing(expires_at=1.0))
-    connection = house.connect()
-    await until(lambda: house.state(connection) is State.CLOSED)
-    assert await house.code(connection) == 0x87
-    assert house.said == []
+    harness = Guarded(allowing(expires_at=1.0))
+    connection = harness.connect()
+    await until(lambda: harness.state(connection) is State.CLOSED)
+    assert await harness.code(connection) == 0x87
+    assert harness.said == []
 
 
 async def test_shutdown_rejects_clients_awaiting_authentication() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    connection = house.connect()
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    connection = harness.connect()
     await provider.until_asked(1)
-    await house.access.close()
-    assert await house.code(connection) == ReasonCode.SERVER_UNAVAILABLE
+    await harness.access.close()
+    assert await harness.code(connection) == ReasonCode.SERVER_UNAVAILABLE
     assert provider.was_cancelled.is_set()
-    late = house.connect("late")
-    assert await house.code(late) == ReasonCode.SERVER_UNAVAILABLE
+    late = harness.connect("late")
+    assert await harness.code(late) == ReasonCode.SERVER_UNAVAILABLE
     assert len(provider.asked) == 1
 
 
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x88), (V3_1_1, 3)])
 async def test_concurrent_authentications_are_limited(version: ProtocolVersion, code: int) -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    authenticator = house.access._authenticator
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    authenticator = harness.access._authenticator
     authenticator._entry = replace(authenticator._entry, most_at_a_time=2)
-    first, _ = house.connect("a"), house.connect("b")
+    first, _ = harness.connect("a"), harness.connect("b")
     await provider.until_asked(2)
-    assert await house.code(house.connect("c", version)) == code
+    assert await harness.code(harness.connect("c", version)) == code
     first.eof_received()
     await until(lambda: len(authenticator._pending) == 1)
-    house.connect("c", version)
+    harness.connect("c", version)
     await provider.until_asked(3)
-    await house.access.close()
+    await harness.access.close()
 
 
 async def test_a_client_without_an_id_is_authenticated_with_its_assigned_id() -> None:
-    provider = PlayedProvider()
-    house = Guarded(provider)
-    connection = house.connect("")
+    provider = FakeProvider()
+    harness = Guarded(provider)
+    connection = harness.connect("")
     await provider.until_asked(1)
     attempt = provider.asked[0]
     assert attempt.is_id_assigned
     provider.answers[0].set_result(SUCCESS)
-    await until(lambda: len(house.said) == 1)
+    await until(lambda: len(harness.said) == 1)
     assert connection.client_id == attempt.client_id != ""

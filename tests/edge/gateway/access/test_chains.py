@@ -17,7 +17,7 @@ from identity.database import Database, open_database
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders
-from tests.edge.gateway.access.house import Guarded, PlayedProvider, Quick
+from tests.edge.gateway.access.harness import FakeProvider, Guarded, Quick
 
 BAD_USER_NAME_OR_PASSWORD, NOT_AUTHORIZED = 0x86, 0x87
 
@@ -37,60 +37,60 @@ async def opened(url: str) -> tuple[Guarded, Database]:
             name="ann", username="ann", password_hash=hash_password(b"right"), client_type=ClientType.DEVICE
         )
     )
-    house = Guarded()
-    house.access = open_access(url, house.counters, 30, house.clients.connect, house.dropped.append)
-    await house.access.start()
-    return house, database
+    harness = Guarded()
+    harness.access = open_access(url, harness.counters, 30, harness.clients.connect, harness.dropped.append)
+    await harness.access.start()
+    return harness, database
 
 
-async def look(house: Guarded) -> None:
+async def look(harness: Guarded) -> None:
     """Poll once, as a gateway does every second."""
-    assert house.access._watching is not None
-    await house.access._watching.look()
+    assert harness.access._watching is not None
+    await harness.access._watching.look()
 
 
 async def test_a_provider_is_switched_on_and_off(url: str) -> None:
-    house, database = await opened(url)
+    harness, database = await opened(url)
     stored = StoredProviders(database)
-    early = await house.accept("early")
-    assert house.access.in_force == Authentication((), "none")
+    early = await harness.accept("early")
+    assert harness.access.in_force == Authentication((), "none")
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(house)
-    assert house.access.in_force == Authentication(("basic",), "database")
-    assert await house.code(house.connect("stranger")) == NOT_AUTHORIZED
+    await look(harness)
+    assert harness.access.in_force == Authentication(("basic",), "database")
+    assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
     assert (
-        await house.code(house.connect("ann", user_name="ann", password=b"wrong"))
+        await harness.code(harness.connect("ann", user_name="ann", password=b"wrong"))
         == BAD_USER_NAME_OR_PASSWORD
     )
-    await house.accept("ann", user_name="ann", password=b"right")
-    assert house.state(early) is State.CONNECTED
+    await harness.accept("ann", user_name="ann", password=b"right")
+    assert harness.state(early) is State.CONNECTED
     await asyncio.to_thread(stored.put_order, [])
-    await look(house)
-    await house.accept("stranger")
-    await house.access.close()
+    await look(harness)
+    await harness.accept("stranger")
+    await harness.access.close()
     database.close()
 
 
 async def test_an_unusable_chain_leaves_the_previous_one_active(
     url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    house, database = await opened(url)
+    harness, database = await opened(url)
     stored = StoredProviders(database)
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(house)
+    await look(harness)
     # This gateway's local configuration names a missing file.
     monkeypatch.setenv("SLUICEMQ_AUTH_JWT_SECRET_FILE", "/nowhere/secret")
     await asyncio.to_thread(stored.put_settings, "jwt", {"jwks_url": "https://keys.example/jwks"})
     await asyncio.to_thread(stored.put_order, ["jwt"])
-    await look(house)
-    in_force = house.access.in_force
+    await look(harness)
+    in_force = harness.access.in_force
     assert (in_force.providers, in_force.source) == (("basic",), "database")
     assert "one of secret" in (in_force.error or "")
-    assert await house.code(house.connect("stranger")) == NOT_AUTHORIZED
+    assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
     await asyncio.to_thread(stored.put_order, ["basic"])
-    await look(house)
-    assert house.access.in_force == Authentication(("basic",), "database")
-    await house.access.close()
+    await look(harness)
+    assert harness.access.in_force == Authentication(("basic",), "database")
+    await harness.access.close()
     database.close()
 
 
@@ -98,31 +98,32 @@ async def test_the_stored_chain_applies_from_startup(url: str) -> None:
     database = open_database(url)
     await asyncio.to_thread(StoredProviders(database).put_order, ["basic"])
     database.close()
-    house, database = await opened(url)
-    assert house.access.in_force == Authentication(("basic",), "database")
-    assert await house.code(house.connect("stranger")) == NOT_AUTHORIZED
-    await house.access.close()
+    harness, database = await opened(url)
+    assert harness.access.in_force == Authentication(("basic",), "database")
+    assert await harness.code(harness.connect("stranger")) == NOT_AUTHORIZED
+    await harness.access.close()
     database.close()
 
 
 async def test_a_running_authentication_finishes_on_the_previous_chain() -> None:
-    class Closable(PlayedProvider):
+    class Closable(FakeProvider):
         is_closed = asyncio.Event()
 
         async def close(self) -> None:
             self.is_closed.set()
 
     former = Closable()
-    house = Guarded(former)
-    waiting = house.connect("early", user_name="ann", password=b"x")
+    harness = Guarded(former)
+    waiting = harness.connect("early", user_name="ann", password=b"x")
     await former.until_asked(1)
-    house.access._authenticator.replace(Chain([Quick(lambda _: Failure("nobody comes in"))]))
+    harness.access._authenticator.replace(Chain([Quick(lambda _: Failure("nobody comes in"))]))
     assert (
-        await house.code(house.connect("late", user_name="ann", password=b"x")) == BAD_USER_NAME_OR_PASSWORD
+        await harness.code(harness.connect("late", user_name="ann", password=b"x"))
+        == BAD_USER_NAME_OR_PASSWORD
     )
     assert not former.is_closed.is_set()
     former.answers[0].set_result(Success(ClientType.DEVICE, NO_RULES, "played"))
     await former.is_closed.wait()
-    house.grant()
-    assert await house.code(waiting) == 0
-    await house.access.close()
+    harness.grant()
+    assert await harness.code(waiting) == 0
+    await harness.access.close()

@@ -17,7 +17,7 @@ from identity.answers import ClientType, Rules
 from identity.credentials import ScramCredentials
 from identity.passwords import scram_verifiers
 from identity.providers.scram import ScramProvider
-from tests.edge.gateway.access.house import V5, Guarded, until
+from tests.edge.gateway.access.harness import V5, Guarded, until
 
 METHOD = "SCRAM-SHA-256"
 VERIFIERS = scram_verifiers("pencil")
@@ -48,15 +48,15 @@ def ann() -> ScramClient:
 class Speaker:
     """A client that speaks SCRAM."""
 
-    def __init__(self, house: Guarded, client: ScramClient) -> None:
-        self.house = house
+    def __init__(self, harness: Guarded, client: ScramClient) -> None:
+        self.harness = harness
         self.client = client
         self.connection: Connection | None = None
 
     def connect(self) -> Connection:
         """CONNECT with the first message."""
         properties = _properties(self.client.get_client_first())
-        self.connection = self.house.connect(properties=properties)
+        self.connection = self.harness.connect(properties=properties)
         return self.connection
 
     def send(self, reason: int, message: str | None) -> None:
@@ -67,7 +67,7 @@ class Speaker:
     async def packet(self) -> Packet:
         """The next packet that comes."""
         assert self.connection is not None
-        return await self.house.packet(self.connection)
+        return await self.harness.packet(self.connection)
 
     async def respond(self) -> None:
         """Answer the challenge."""
@@ -93,18 +93,18 @@ def _properties(message: str | None) -> Properties:
     return Properties(authentication_method=METHOD, authentication_data=data)
 
 
-def scram_house() -> Guarded:
+def scram_harness() -> Guarded:
     """Clients that are authenticated only by SCRAM."""
     return Guarded(ScramProvider(Known(), b"a secret of some length"))
 
 
-async def inside(house: Guarded) -> Speaker:
+async def inside(harness: Guarded) -> Speaker:
     """An accepted client."""
-    speaker = Speaker(house, ann())
+    speaker = Speaker(harness, ann())
     speaker.connect()
     await speaker.respond()
-    await until(lambda: house.words() == ["ConnectRequested"])
-    house.grant()
+    await until(lambda: harness.words() == ["ConnectRequested"])
+    harness.grant()
     connack = await speaker.packet()
     assert isinstance(connack, ConnAck)
     speaker.check(connack.properties)
@@ -113,8 +113,8 @@ async def inside(house: Guarded) -> Speaker:
 
 @pytest.mark.mqtt(v5="4.12.0-2 4.12.0-5")
 async def test_scram_authenticates_both_sides() -> None:
-    house = scram_house()
-    speaker = await inside(house)
+    harness = scram_harness()
+    speaker = await inside(harness)
     connection = speaker.connection
     assert connection is not None
     assert connection.client_type == "APPLICATION"
@@ -126,25 +126,25 @@ async def test_scram_authenticates_both_sides() -> None:
 @pytest.mark.mqtt(v5="4.12.0-4")
 @pytest.mark.parametrize(("username", "password"), [("ann", "wrong"), ("bob", "pencil")])
 async def test_a_client_without_a_valid_proof_is_rejected(username: str, password: str) -> None:
-    house = scram_house()
-    speaker = Speaker(house, ScramClient([METHOD], username, password))
+    harness = scram_harness()
+    speaker = Speaker(harness, ScramClient([METHOD], username, password))
     connection = speaker.connect()
     await speaker.respond()
-    await until(lambda: house.state(connection) is State.CLOSED)
-    assert await house.code(connection) == ReasonCode.NOT_AUTHORIZED
-    assert house.said == []
+    await until(lambda: harness.state(connection) is State.CLOSED)
+    assert await harness.code(connection) == ReasonCode.NOT_AUTHORIZED
+    assert harness.said == []
 
 
 async def test_an_unknown_method_is_rejected() -> None:
-    house = scram_house()
-    connection = house.connect(properties=Properties(authentication_method="nobody knows it"))
-    await until(lambda: house.state(connection) is State.CLOSED)
-    assert await house.code(connection) == ReasonCode.BAD_AUTHENTICATION_METHOD
+    harness = scram_harness()
+    connection = harness.connect(properties=Properties(authentication_method="nobody knows it"))
+    await until(lambda: harness.state(connection) is State.CLOSED)
+    assert await harness.code(connection) == ReasonCode.BAD_AUTHENTICATION_METHOD
 
 
 async def test_an_unexpected_auth_is_a_protocol_error() -> None:
-    house = scram_house()
-    speaker = await inside(house)
+    harness = scram_harness()
+    speaker = await inside(harness)
     speaker.send(ReasonCode.CONTINUE_AUTHENTICATION, "c=biws")
     ended = await speaker.packet()
     assert isinstance(ended, Disconnect)
@@ -152,19 +152,19 @@ async def test_an_unexpected_auth_is_a_protocol_error() -> None:
 
 
 async def test_an_abandoned_exchange_leaves_no_state() -> None:
-    house = scram_house()
-    speaker = Speaker(house, ann())
+    harness = scram_harness()
+    speaker = Speaker(harness, ann())
     connection = speaker.connect()
     await speaker.packet()
     connection.eof_received()
-    await house.access.close()
-    assert house.said == []
+    await harness.access.close()
+    assert harness.said == []
     assert len(asyncio.all_tasks()) == 1
 
 
 async def test_reauthentication_on_an_open_connection() -> None:
-    house = scram_house()
-    speaker = await inside(house)
+    harness = scram_harness()
+    speaker = await inside(harness)
     assert speaker.connection is not None
     Known.rules, before = Rules(publish=()), Known.rules
     try:
@@ -179,14 +179,14 @@ async def test_reauthentication_on_an_open_connection() -> None:
     speaker.check(done.properties)
     assert speaker.connection.permissions is not None
     assert speaker.connection.permissions.publish("up/ann/1") is None
-    assert house.dropped == [speaker.connection]
+    assert harness.dropped == [speaker.connection]
 
 
 @pytest.mark.mqtt(v5="4.12.1-2")
 @pytest.mark.parametrize(("username", "password"), [("ann", "wrong"), ("bob", "pencil")])
 async def test_failed_reauthentication_disconnects(username: str, password: str) -> None:
-    house = scram_house()
-    speaker = await inside(house)
+    harness = scram_harness()
+    speaker = await inside(harness)
     speaker.client = ScramClient([METHOD], username, password)
     speaker.send(ReasonCode.RE_AUTHENTICATE, speaker.client.get_client_first())
     if username == "ann":

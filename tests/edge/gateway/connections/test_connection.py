@@ -11,7 +11,7 @@ from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import make_slow, open_door, unsent, within
+from tests.edge.gateway.listeners.fake_gateway import make_slow, open_door, unsent, within
 
 V5 = ProtocolVersion.V5
 PINGS = 2_000_000
@@ -19,18 +19,18 @@ PINGS = 2_000_000
 
 
 async def test_reading_pauses_while_a_client_does_not_read_its_responses() -> None:
-    async with open_door(ServerLimits(), websocket=False) as doorman:
-        reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
+    async with open_door(ServerLimits(), websocket=False) as fake_gateway:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
         writer.write(write_packet(Connect("c", V5), V5))
         await within(reader.read(1_000))
         writer.transport.pause_reading()  # type: ignore[attr-defined]
-        [connection] = doorman.inside
+        [connection] = fake_gateway.inside
         sent = make_slow(connection)
         waiting = unsent(connection)
         writer.write(bytes.fromhex("C000") * PINGS)
         assert connection._transport is not None
         while connection._transport.is_reading():
-            await within(doorman.read.get())
+            await within(fake_gateway.read.get())
         # Input read before the pause; a socket is read 256 KiB at a time.
         assert unsent(connection) - waiting < 65_536 + 2 * 262_144
         writer.transport.resume_reading()  # type: ignore[attr-defined]
@@ -45,13 +45,13 @@ async def test_reading_pauses_while_a_client_does_not_read_its_responses() -> No
 
 async def test_keep_alive_applies_to_a_slow_idle_client() -> None:
     """Not reading does not suspend the timeout."""
-    async with open_door(ServerLimits(), websocket=False) as doorman:
-        reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
+    async with open_door(ServerLimits(), websocket=False) as fake_gateway:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
         writer.write(write_packet(Connect("c", ProtocolVersion.V3_1_1, keep_alive=1), ProtocolVersion.V3_1_1))
         await within(reader.read(1_000))
         writer.transport.pause_reading()  # type: ignore[attr-defined]
-        make_slow(doorman.inside[0])
-        assert (await within(doorman.ends.get())).reason_code == 0x8D
+        make_slow(fake_gateway.inside[0])
+        assert (await within(fake_gateway.ends.get())).reason_code == 0x8D
         writer.transport.abort()
 
 

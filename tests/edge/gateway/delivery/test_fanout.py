@@ -40,7 +40,7 @@ Got = tuple[bytes, int, bool, tuple[int, ...]]
 """Payload, QoS, RETAIN, identifiers."""
 
 
-class PlayedClient:
+class FakeClient:
     """The fan-out's view of a connection; the test controls the client side."""
 
     is_slow = False
@@ -102,7 +102,7 @@ class Record:
 class Setting:
     """A fan-out and its clients."""
 
-    def __init__(self, *clients: PlayedClient) -> None:
+    def __init__(self, *clients: FakeClient) -> None:
         self.clients = {client.client_id: client for client in clients}
         self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
         self.marks = DeduplicationOffsets()
@@ -146,7 +146,7 @@ def shown(message: Publish) -> Got:
 
 
 async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> None:
-    here = Setting(PlayedClient("c"), PlayedClient("d"))
+    here = Setting(FakeClient("c"), FakeClient("d"))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=1))
     here.subscribe("c", "a/+", Subscription(2, subscription_id=2, retain_as_published=True))
     here.subscribe("c", "#", Subscription(0))
@@ -163,7 +163,7 @@ async def test_each_client_gets_one_copy_with_its_filters_options_merged() -> No
 async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> None:
     """The record of a filter may be the only one: the router does not know of the others yet."""
     for filter in ("a/b", "a/+"):
-        here = Setting(PlayedClient("c"))
+        here = Setting(FakeClient("c"))
         here.subscribe("c", "a/b", Subscription(0))
         here.subscribe("c", "a/+", Subscription(1, subscription_id=3))
         here.take(Sent((0, 0), "a/b"), filter)
@@ -171,7 +171,7 @@ async def test_the_record_of_any_one_filter_serves_all_matching_filters() -> Non
 
 
 async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
-    here = Setting(PlayedClient("c"))
+    here = Setting(FakeClient("c"))
     here.subscribe("c", "#", Subscription(2, no_local=True, retain_as_published=True, subscription_id=1))
     here.take(Sent((0, 0), "a/b", publisher="c", retain=True), "#")
     here.subscribe("c", "a/#", Subscription(0, subscription_id=2))
@@ -180,7 +180,7 @@ async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
 
 
 async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
-    here = Setting(PlayedClient("c", is_kept=True))
+    here = Setting(FakeClient("c", is_kept=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
     here.take(Sent((0, 0), "a/b", 1), "a/+")  # the router writes a/b's record to the log
@@ -191,7 +191,7 @@ async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
 
 async def test_a_subscription_that_is_newer_than_the_message_does_not_hold_it_back() -> None:
     """The message predates the subscription, so the persisted log has no record of it."""
-    here = Setting(PlayedClient("c", is_kept=True))
+    here = Setting(FakeClient("c", is_kept=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
     here.marks.see(0, 5)  # as reported by the reader of another log
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
@@ -286,7 +286,7 @@ def test_each_client_gets_each_message_once(run: Run, turns: list[int]) -> None:
 
 
 async def check(run: Run, records: Iterable[tuple[int, Sent, str]]) -> None:
-    here = Setting(PlayedClient("c"), PlayedClient("d"))
+    here = Setting(FakeClient("c"), FakeClient("d"))
     for client, held in run.held.items():
         for filter, subscription in held.items():
             here.subscribe(client, filter, subscription)
@@ -346,7 +346,7 @@ def by(held: dict[str, Subscription], client: str, sent: Sent) -> tuple[int, boo
 
 
 async def test_qos_0_above_a_clients_rate_is_dropped() -> None:
-    slow, other = PlayedClient("c"), PlayedClient("d")
+    slow, other = FakeClient("c"), FakeClient("d")
     here = Setting(slow, other)
     rate = Rate([Window(2, 3_600)])
     slow.outflow = Outflow(cast(Connection, slow), [rate], [rate], None, lambda _: None)
@@ -360,7 +360,7 @@ async def test_qos_0_above_a_clients_rate_is_dropped() -> None:
 
 async def test_a_replay_with_a_newer_table_delivers_nothing_before_an_answered_probe():
     """The client got offset 5 on another node. A router that takes over routes it again, now to this one."""
-    here = Setting(PlayedClient("c"))
+    here = Setting(FakeClient("c"))
     here.subscribe("c", "t", Subscription(0))
     answer = Record(Sent((0, 6), "t"), PROBE_KEY)
     answer.all_headers[:0] = [

@@ -16,12 +16,12 @@ from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from contracts.topics import matches
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.packets import Publish
-from tests.edge.gateway.delivery.devices.client import PlayedConnection
+from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting
-from tests.edge.gateway.delivery.test_fanout import HELD, PlayedClient, Record, Sent, Setting, by, shown
+from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Record, Sent, Setting, by, shown
 
 
-class KeptClient(PlayedConnection):
+class KeptClient(FakeConnection):
     """A client of both delivery paths."""
 
     is_kept = True
@@ -77,7 +77,7 @@ async def check(
     behind: int,
 ) -> None:
     client = KeptClient()
-    here = Setting(cast(PlayedClient, client))
+    here = Setting(cast(FakeClient, client))
     for filter, subscription in held.items():
         here.subscribe("c", filter, subscription)
     client.find = lambda topic, filter: here.local.counting(client, topic, filter)

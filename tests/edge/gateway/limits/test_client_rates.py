@@ -15,14 +15,14 @@ from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
-from tests.edge.gateway.sessions.test_clients import House
+from tests.edge.gateway.sessions.test_clients import Harness
 from tests.edge.mqtt.test_reading import read_all
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 both_versions = pytest.mark.parametrize("version", [V3_1_1, V5])
 
 
-class Limited(House):
+class Limited(Harness):
     """A gateway's rate-limited clients, on a fake clock."""
 
     def __init__(self, **settings: Any) -> None:
@@ -70,17 +70,17 @@ def outgoing(config: str) -> dict[str, Any]:
 
 @both_versions
 async def test_qos_1_above_the_rate_waits_in_order(version: ProtocolVersion) -> None:
-    house = Limited(**outgoing("2:10"))
-    client = house.connected(version=version)
+    harness = Limited(**outgoing("2:10"))
+    client = harness.connected(version=version)
     asked: list[None] = []
     client.wants_more = lambda: asked.append(None)
     send(client, *range(4))
     assert got(client) == [0, 1]
-    await house.pass_time(4.9)
+    await harness.pass_time(4.9)
     assert got(client) == []
-    await house.pass_time(0.2)
-    assert (got(client), len(asked), house.woken) == ([2], 1, [client])
-    await house.pass_time(60)
+    await harness.pass_time(0.2)
+    assert (got(client), len(asked), harness.woken) == ([2], 1, [client])
+    await harness.pass_time(60)
     assert got(client) == [3]
     send(client, *range(4, 7))
     assert got(client) == [4]  # the fourth was only just sent
@@ -88,81 +88,81 @@ async def test_qos_1_above_the_rate_waits_in_order(version: ProtocolVersion) -> 
 
 @both_versions
 async def test_qos_0_above_the_rate_is_dropped(version: ProtocolVersion) -> None:
-    house = Limited(**outgoing("2:10"))
-    client = house.connected(version=version)
+    harness = Limited(**outgoing("2:10"))
+    client = harness.connected(version=version)
     assert client.outflow is not None
     assert [client.outflow.take() for _ in range(3)] == [True, True, False]
     send(client, 0)  # both count alike
     assert got(client) == []
-    await house.pass_time(5.1)
+    await harness.pass_time(5.1)
     assert got(client) == [0]
     assert not client.outflow.take()
 
 
 async def test_a_closed_connection_is_not_woken() -> None:
-    house = Limited(**outgoing("1:10"))
-    client = house.connected()
+    harness = Limited(**outgoing("1:10"))
+    client = harness.connected()
     send(client, 0, 1)
     assert got(client) == [0]
     client.eof_received()
-    await house.pass_time(60)
-    assert house.woken == []
+    await harness.pass_time(60)
+    assert harness.woken == []
 
 
 async def test_a_reconnect_keeps_the_remaining_allowance() -> None:
     """Otherwise a client could evade its limit by reconnecting."""
-    house = Limited(**outgoing("1:10"), incoming_rate_enabled=True, incoming_rate_config="1:10")
+    harness = Limited(**outgoing("1:10"), incoming_rate_enabled=True, incoming_rate_config="1:10")
     for number in range(3):
-        client = house.connected(clean_start=True)
+        client = harness.connected(clean_start=True)
         may_publish, may_get = (
-            take(client.incoming, house.now),
+            take(client.incoming, harness.now),
             client.outflow is not None and client.outflow.take(),
         )
         assert (may_publish, may_get) == (not number, not number)
         client.eof_received()
-        await house.pass_time(1)
-    other = house.connected(client_id="other")
-    assert take(other.incoming, house.now)
-    await house.pass_time(60)
-    assert take(house.connected().incoming, house.now)
+        await harness.pass_time(1)
+    other = harness.connected(client_id="other")
+    assert take(other.incoming, harness.now)
+    await harness.pass_time(60)
+    assert take(harness.connected().incoming, harness.now)
 
 
 async def test_a_device_has_a_separate_rate_for_persisted_messages() -> None:
-    house = Limited(stored_rate_enabled=True, stored_rate_config="1:10")
-    passing = house.connected(clean_start=True)
+    harness = Limited(stored_rate_enabled=True, stored_rate_config="1:10")
+    passing = harness.connected(clean_start=True)
     assert (passing.outflow, passing.incoming) == (None, ())
-    device = house.connected(client_id="device", properties=Properties(session_expiry_interval=60))
+    device = harness.connected(client_id="device", properties=Properties(session_expiry_interval=60))
     assert device.outflow is not None
     assert all(device.outflow.take() for _ in range(10))  # QoS 0 is not persisted
     assert device.core.can_deliver_as(1)
     device.core.deliver_as(1, OutgoingMessage("t", b"1"), 1)
     assert not device.core.can_deliver_as(2)
-    await house.pass_time(10.1)
-    assert house.woken == [device]
+    await harness.pass_time(10.1)
+    assert harness.woken == [device]
     assert device.core.can_deliver_as(2)
-    application = house.connected(client_id="app", properties=Properties(session_expiry_interval=60))
+    application = harness.connected(client_id="app", properties=Properties(session_expiry_interval=60))
     assert application.handle is not None
     application.handle.client_type = "APPLICATION"
     application.outflow = None
-    house.rates.accepted(application)
+    harness.rates.accepted(application)
     assert application.outflow is None
 
 
 async def test_the_total_rate_counts_both_directions_but_delays_no_delivery() -> None:
-    house = Limited(total_rate_enabled=True, total_rate_config="4:8")
-    one, other = house.connected(), house.connected(client_id="other")
-    assert take(one.incoming, house.now)
+    harness = Limited(total_rate_enabled=True, total_rate_config="4:8")
+    one, other = harness.connected(), harness.connected(client_id="other")
+    assert take(one.incoming, harness.now)
     assert other.outflow is not None
     assert other.outflow.take()
     send(other, *range(4))
     assert got(other) == [0, 1, 2, 3]
-    assert not take(one.incoming, house.now)
-    await house.pass_time(4)  # two tokens refill, but six of four were spent
-    assert not take(one.incoming, house.now)
+    assert not take(one.incoming, harness.now)
+    await harness.pass_time(4)  # two tokens refill, but six of four were spent
+    assert not take(one.incoming, harness.now)
     assert not other.outflow.take()
-    await house.pass_time(2.1)
+    await harness.pass_time(2.1)
     assert other.outflow.take()
-    assert not take(one.incoming, house.now)
+    assert not take(one.incoming, harness.now)
 
 
 async def test_no_limiter_is_created_without_limits() -> None:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.live
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
-_PATIENCE = 90  # seconds; it normally takes tens of milliseconds
+_TIMEOUT = 90  # seconds; it normally takes tens of milliseconds
 
 
 async def refusal(address: MqttAddress, client_id: str, expiry: int = 300, **fields: Any) -> str:
@@ -34,7 +34,7 @@ async def refusal(address: MqttAddress, client_id: str, expiry: int = 300, **fie
 
 async def refused(where: Sequence[MqttAddress], name: Callable[[], str]) -> str:
     """Connect to alternating gateways until one rejects; recent grants may exceed the quota."""
-    async with asyncio.timeout(_PATIENCE):
+    async with asyncio.timeout(_TIMEOUT):
         for address in cycle(where):
             if told := await refusal(address, name()):
                 return told
@@ -67,7 +67,7 @@ async def test_quotas_are_cluster_wide(start: Starting, unique: Callable[[str], 
 
     for device in devices:
         await end(one, device._name)
-    async with asyncio.timeout(_PATIENCE):
+    async with asyncio.timeout(_TIMEOUT):
         while await refusal(other, unique("late")):  # until the ends have been seen there
             await application.ping()
 

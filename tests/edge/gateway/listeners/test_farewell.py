@@ -11,7 +11,7 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import open_door, within
+from tests.edge.gateway.listeners.fake_gateway import open_door, within
 from tests.edge.mqtt.test_reading import read_all
 
 V5 = ProtocolVersion.V5
@@ -27,32 +27,32 @@ async def until_end(reader: asyncio.StreamReader) -> list[Any]:
 @pytest.mark.parametrize(("behind", "later"), [(0, 0), (1, 0), (1_000, 3_000_000)])
 async def test_unread_input_does_not_lose_the_disconnect(behind: int, later: int) -> None:
     """Closing with unread input would reset the connection and discard what the client has not read."""
-    async with open_door(ServerLimits(), websocket=False) as doorman:
-        reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port, limit=1 << 24)
+    async with open_door(ServerLimits(), websocket=False) as fake_gateway:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port, limit=1 << 24)
         writer.write(CONNECT + BAD + bytes(behind))
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
         writer.write(bytes(later))  # the client has not seen the close yet
         await within(writer.drain())
         _, last = await until_end(reader)
         assert last == Disconnect(0x81, last.properties)
         writer.close()
-        await within(doorman.closed.get())
+        await within(fake_gateway.closed.get())
 
 
 async def test_a_clients_disconnect_closes_without_lingering() -> None:
-    async with open_door(ServerLimits(), websocket=False) as doorman:
-        reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
+    async with open_door(ServerLimits(), websocket=False) as fake_gateway:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
         writer.write(CONNECT + write_packet(Disconnect(), V5))
         assert len(await until_end(reader)) == 1
-        await within(doorman.closed.get())  # though it has not closed its side
+        await within(fake_gateway.closed.get())  # though it has not closed its side
         writer.close()
 
 
 async def test_a_client_that_never_closes_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.01)
-    async with open_door(ServerLimits(), websocket=False) as doorman:
-        reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
+    async with open_door(ServerLimits(), websocket=False) as fake_gateway:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
         writer.write(CONNECT + BAD)
         assert len(await until_end(reader)) == 2
-        await within(doorman.closed.get())
+        await within(fake_gateway.closed.get())
         writer.close()

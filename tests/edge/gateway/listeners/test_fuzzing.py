@@ -14,14 +14,14 @@ from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import Doorman
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway
 from tests.edge.gateway.listeners.test_websocket import request
 from tests.edge.mqtt.strategies import BOUNDED
 
 V5 = ProtocolVersion.V5
 
 
-class PlayedSocket(asyncio.Transport):
+class FakeSocket(asyncio.Transport):
     """A fake transport that accepts all writes."""
 
     def __init__(self) -> None:
@@ -78,8 +78,8 @@ def test_arbitrary_frames_raise_nothing(
     is_upgraded: bool, junk: list[bytes], size: int, has_turns: bool
 ) -> None:
     async def run() -> None:
-        doorman = Doorman(ServerLimits(maximum_packet_size=1_000))
-        shell, socket = doorman.over_websocket(), PlayedSocket()
+        fake_gateway = FakeGateway(ServerLimits(maximum_packet_size=1_000))
+        shell, socket = fake_gateway.over_websocket(), FakeSocket()
         shell.connection_made(socket)
         if is_upgraded:
             shell.data_received(request())
@@ -91,8 +91,8 @@ def test_arbitrary_frames_raise_nothing(
                 await asyncio.sleep(0)  # output is flushed at the end of a loop iteration
         shell.connection_lost(None)
         await asyncio.sleep(0)
-        assert all(connection.core.state is State.CLOSED for connection in doorman.inside)
-        assert doorman.ends.qsize() == 1
+        assert all(connection.core.state is State.CLOSED for connection in fake_gateway.inside)
+        assert fake_gateway.ends.qsize() == 1
 
     asyncio.run(run())
 
@@ -104,13 +104,13 @@ def test_arbitrary_upgrade_requests_raise_nothing(data: bytes, size: int) -> Non
 
     async def run() -> None:
         for whole in (data + b"\r\n\r\n", request()[:60] + data + request()[60:]):
-            doorman = Doorman(ServerLimits())
-            shell, socket = doorman.over_websocket(), PlayedSocket()
+            fake_gateway = FakeGateway(ServerLimits())
+            shell, socket = fake_gateway.over_websocket(), FakeSocket()
             shell.connection_made(socket)
             for at in range(0, len(whole), size):
                 shell.data_received(whole[at : at + size])
             shell.connection_lost(None)
-            assert doorman.ends.qsize() == 1
+            assert fake_gateway.ends.qsize() == 1
             assert not socket.written or socket.written.startswith(b"HTTP/1.1 ")
 
     asyncio.run(run())

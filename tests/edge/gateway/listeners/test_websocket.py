@@ -16,10 +16,10 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect, Publish, Will
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import (
+from tests.edge.gateway.listeners.fake_gateway import (
     MESSAGE_BYTES,
     UNSENT_BYTES,
-    Doorman,
+    FakeGateway,
     make_slow,
     open_door,
     unsent,
@@ -32,16 +32,16 @@ CONNECT = write_packet(Connect("c", V5, will=Will("w", b"bye")), V5)
 
 
 @pytest.fixture
-async def doorman() -> AsyncIterator[Doorman]:
+async def fake_gateway() -> AsyncIterator[FakeGateway]:
     """A fake gateway with small limits."""
-    async with open_door(ServerLimits(maximum_packet_size=2_048), websocket=True) as doorman:
-        yield doorman
+    async with open_door(ServerLimits(maximum_packet_size=2_048), websocket=True) as fake_gateway:
+        yield fake_gateway
 
 
 @asynccontextmanager
-async def websocket(doorman: Doorman, *, is_in: bool = True) -> AsyncIterator[ClientConnection]:
+async def websocket(fake_gateway: FakeGateway, *, is_in: bool = True) -> AsyncIterator[ClientConnection]:
     """A WebSocket client, optionally with an accepted MQTT connection."""
-    url = f"ws://127.0.0.1:{doorman.port}/mqtt"
+    url = f"ws://127.0.0.1:{fake_gateway.port}/mqtt"
     async with connect(
         url, subprotocols=[Subprotocol("mqtt")], compression=None, ping_interval=None, max_size=None,
         close_timeout=1, proxy=None,
@@ -72,9 +72,9 @@ def request(
     return ("\r\n".join(lines) + "\r\n\r\n").encode()
 
 
-async def answer(doorman: Doorman, sent: bytes) -> bytes:
+async def answer(fake_gateway: FakeGateway, sent: bytes) -> bytes:
     """The response to raw bytes: the head of a 101, or everything until the close."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port)
+    reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port)
     try:
         writer.write(sent)
         came = b""
@@ -109,10 +109,10 @@ def sub_protocol(response: bytes) -> str | None:
     ],
 )
 async def test_subprotocol_negotiation(
-    doorman: Doorman, offers: str | None, status: int, chosen: str | None
+    fake_gateway: FakeGateway, offers: str | None, status: int, chosen: str | None
 ) -> None:
     """[MQTT-6.0.0-3], [MQTT-6.0.0-4]; nothing is answered that was not offered."""
-    response = await answer(doorman, request(offers=offers))
+    response = await answer(fake_gateway, request(offers=offers))
     assert response.startswith(b"HTTP/1.1 %d " % status)
     assert sub_protocol(response) == chosen
 
@@ -138,27 +138,27 @@ async def test_subprotocol_negotiation(
         (request() + b"\xff\xff", None),
     ],
 )
-async def test_junk_requests_are_refused(doorman: Doorman, sent: bytes, status: int | None) -> None:
-    response = await answer(doorman, sent)
+async def test_junk_requests_are_refused(fake_gateway: FakeGateway, sent: bytes, status: int | None) -> None:
+    response = await answer(fake_gateway, sent)
     assert response.startswith(b"HTTP/1.1 %d " % status if status else b""), response
     assert bool(response) == bool(status)
-    end = await within(doorman.ends.get())
+    end = await within(fake_gateway.ends.get())
     assert not end.will_wanted
-    assert not doorman.inside
+    assert not fake_gateway.inside
 
 
-async def test_a_query_string_is_ignored(doorman: Doorman) -> None:
-    assert (await answer(doorman, request("/mqtt?token=1"))).startswith(b"HTTP/1.1 101 ")
+async def test_a_query_string_is_ignored(fake_gateway: FakeGateway) -> None:
+    assert (await answer(fake_gateway, request("/mqtt?token=1"))).startswith(b"HTTP/1.1 101 ")
 
 
 @pytest.mark.mqtt(v3="6.0.0-2", v5="6.0.0-2")
 @pytest.mark.parametrize("piece", [1, 2, 7, 1_000])
-async def test_packets_span_frames_and_share_them(doorman: Doorman, piece: int) -> None:
+async def test_packets_span_frames_and_share_them(fake_gateway: FakeGateway, piece: int) -> None:
     """[MQTT-6.0.0-2]: messages of any length, whole or in fragments."""
     sent = CONNECT + PINGREQ * 3
     pieces = [sent[at : at + piece] for at in range(0, len(sent), piece)]
     for in_fragments in (False, True):
-        async with websocket(doorman, is_in=False) as client:
+        async with websocket(fake_gateway, is_in=False) as client:
             if in_fragments:
                 await client.send(pieces)
             else:
@@ -185,49 +185,51 @@ async def closed(client: ClientConnection) -> tuple[bytes, int]:
 
 
 @pytest.mark.mqtt(v3="6.0.0-1", v5="6.0.0-1")
-async def test_a_text_frame_closes_the_connection(doorman: Doorman) -> None:
+async def test_a_text_frame_closes_the_connection(fake_gateway: FakeGateway) -> None:
     """[MQTT-6.0.0-1]: earlier packets take effect, the will is published, and later data is ignored."""
-    async with websocket(doorman) as client:
+    async with websocket(fake_gateway) as client:
         await client.send(PINGREQ)
         await client.send("text")
         assert (await closed(client))[1] == 1003
-    assert (await within(doorman.ends.get())).will_wanted
+    assert (await within(fake_gateway.ends.get())).will_wanted
 
 
-async def test_a_close_frame_is_answered_and_the_will_goes_out(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
+async def test_a_close_frame_is_answered_and_the_will_goes_out(fake_gateway: FakeGateway) -> None:
+    async with websocket(fake_gateway) as client:
         await within(client.close(1001, "leaving"))
         assert client.close_code == 1001
-    assert (await within(doorman.ends.get())).will_wanted
+    assert (await within(fake_gateway.ends.get())).will_wanted
 
 
-async def test_disconnect_closes_the_websocket_cleanly(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
+async def test_disconnect_closes_the_websocket_cleanly(fake_gateway: FakeGateway) -> None:
+    async with websocket(fake_gateway) as client:
         await client.send(write_packet(Disconnect(), V5))
         assert await closed(client) == (b"", 1000)
-    assert not (await within(doorman.ends.get())).will_wanted
+    assert not (await within(fake_gateway.ends.get())).will_wanted
 
 
-async def test_a_dropped_socket_sends_the_will(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
+async def test_a_dropped_socket_sends_the_will(fake_gateway: FakeGateway) -> None:
+    async with websocket(fake_gateway) as client:
         client.transport.abort()
-        assert (await within(doorman.ends.get())).will_wanted
+        assert (await within(fake_gateway.ends.get())).will_wanted
 
 
-async def test_oversize_packets_get_an_mqtt_error_and_messages_a_websocket_error(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
+async def test_oversize_packets_get_an_mqtt_error_and_messages_a_websocket_error(
+    fake_gateway: FakeGateway,
+) -> None:
+    async with websocket(fake_gateway) as client:
         await client.send(b"\x30\xff\x7f" + bytes(3_000))
         came, code = await closed(client)
         assert (came[0], came[2], code) == (0xE0, 0x95, 1000)
     pings = PINGREQ * (MESSAGE_BYTES // 2)
     for too_large in (pings + PINGREQ, [pings, PINGREQ]):
-        async with websocket(doorman) as client:
+        async with websocket(fake_gateway) as client:
             await client.send(too_large)
             assert (await closed(client))[1] == 1009
 
 
-async def test_pings_are_answered_also_amid_a_message(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
+async def test_pings_are_answered_also_amid_a_message(fake_gateway: FakeGateway) -> None:
+    async with websocket(fake_gateway) as client:
 
         async def fragments() -> AsyncIterator[bytes]:
             yield PINGREQ[:1]
@@ -251,21 +253,21 @@ async def test_an_idle_socket_hits_the_connect_timeout() -> None:
             await within(brief.ends.get())
 
 
-async def test_a_client_is_marked_slow_until_it_reads(doorman: Doorman) -> None:
+async def test_a_client_is_marked_slow_until_it_reads(fake_gateway: FakeGateway) -> None:
     """Meanwhile pings cost no memory and only the last is answered; messages arrive in order."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", doorman.port, limit=1 << 16)
+    reader, writer = await asyncio.open_connection("127.0.0.1", fake_gateway.port, limit=1 << 16)
     writer.write(request())
     await within(reader.readuntil(b"\r\n\r\n"))
     writer.write(Frame(Opcode.BINARY, CONNECT).serialize(mask=True))
     await within(reader.read(1_000))
     writer.transport.pause_reading()  # type: ignore[attr-defined]
-    [connection] = doorman.inside
+    [connection] = fake_gateway.inside
     sent = make_slow(connection)
     waiting = unsent(connection)
     for number in range(1_000):
         writer.write(Frame(Opcode.PING, b"%04d" % number).serialize(mask=True))
     writer.write(Frame(Opcode.BINARY, write_packet(Publish("seen"), V5)).serialize(mask=True))
-    await within(doorman.published.get())
+    await within(fake_gateway.published.get())
     assert unsent(connection) <= waiting
     writer.transport.resume_reading()  # type: ignore[attr-defined]
     came, longest, pongs = await frames_until_pong(reader)
@@ -292,24 +294,24 @@ async def frames_until_pong(reader: asyncio.StreamReader) -> tuple[bytes, int, l
         longest = max(longest, length)
 
 
-async def test_paused_reading_leaves_data_in_the_socket(doorman: Doorman) -> None:
+async def test_paused_reading_leaves_data_in_the_socket(fake_gateway: FakeGateway) -> None:
     """What the connection does not want yet stays in the socket."""
-    async with websocket(doorman) as client:
-        [connection] = doorman.inside
+    async with websocket(fake_gateway) as client:
+        [connection] = fake_gateway.inside
         connection.pause_reading()
         await client.send(write_packet(Publish("later"), V5))
-        async with websocket(doorman):  # another's round trip, meanwhile
+        async with websocket(fake_gateway):  # another's round trip, meanwhile
             pass
-        assert doorman.published.empty()
+        assert fake_gateway.published.empty()
         connection.resume_reading()
         await client.send(PINGREQ)
         assert await within(client.recv()) == PINGRESP
-        assert doorman.published.get_nowait().topic == "later"
+        assert fake_gateway.published.get_nowait().topic == "later"
 
 
-async def test_closing_while_paused_still_reads_the_close_reply(doorman: Doorman) -> None:
-    async with websocket(doorman) as client:
-        [connection] = doorman.inside
+async def test_closing_while_paused_still_reads_the_close_reply(fake_gateway: FakeGateway) -> None:
+    async with websocket(fake_gateway) as client:
+        [connection] = fake_gateway.inside
         connection.pause_reading()
         connection.disconnect(0x8B)  # type: ignore[arg-type]
         came, code = await closed(client)

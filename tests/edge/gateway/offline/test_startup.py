@@ -60,7 +60,7 @@ async def test_nobody_is_accepted_until_the_identity_database_answers(start, tmp
 
     is_down = True
     for name, value in {"load_providers": load, "_RETRY": 0.01, "_WAIT": 0.3}.items():
-        monkeypatch.setattr(f"edge.gateway.access.retried.{name}", value)
+        monkeypatch.setattr(f"edge.gateway.access.retried_access.{name}", value)
     edge, address = await start(database="postgresql://unused/identity")
     with pytest.raises(ConnectionLostError):
         await Peer.connect(address)

@@ -12,8 +12,8 @@ from confluent_kafka import KafkaError
 from contracts.headers import Headers
 from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
+from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
-from coordinator.publishing.delaying import DelayedPublisher
 from coordinator.publishing.publisher import Publisher
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes
@@ -28,7 +28,7 @@ from telemetry.counters import Counters
 from tests.links import FakeLink
 
 
-class PlayedKafka:
+class FakeKafka:
     """An appender whose acknowledgements the test gives."""
 
     def __init__(self) -> None:
@@ -64,11 +64,11 @@ class PlayedKafka:
     def acknowledge(
         self, position: int, error: KafkaError | None = None, place: tuple[int, int] | None = None
     ) -> None:
-        self.appended[position][2](error, PlayedReport(*(place or (0, position))))
+        self.appended[position][2](error, FakeReport(*(place or (0, position))))
 
 
 @dataclass
-class PlayedReport:
+class FakeReport:
     """Where Kafka has a record."""
 
     at_partition: int
@@ -81,7 +81,7 @@ class PlayedReport:
         return self.at_offset
 
 
-class PlayedConnection:
+class FakeConnection:
     """A connection that records its acknowledgements."""
 
     def __init__(self, id="handle") -> None:
@@ -131,7 +131,7 @@ class Setting:
     def __init__(
         self, max_held=1 << 20, *, on_durable=lambda *_: None, is_remote=False, spool=None, **options
     ):
-        self.kafka, self.connection, self.counters = PlayedKafka(), PlayedConnection(), Counters()
+        self.kafka, self.connection, self.counters = FakeKafka(), FakeConnection(), Counters()
         self.routes, self.quota = PendingRoutes(), DelayedQuota(2)
         self.waiting = []  # at the barrier
         self.events, self.logged = [], []  # session events, and their callbacks

@@ -25,7 +25,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
 from identity.answers import ClientType, Failure, Rules, Success
-from tests.edge.gateway.access.house import V5, Guarded, PlayedProvider, PlayedSocket, allowing, turns, until
+from tests.edge.gateway.access.harness import V5, FakeProvider, FakeSocket, Guarded, allowing, turns, until
 from tests.edge.mqtt.test_reading import read_all
 
 SUBSCRIBE, UNSUBSCRIBE = Subscribe(1, (Subscription("t"),)), Unsubscribe(2, ("t",))
@@ -34,7 +34,7 @@ LARGE = Publish("t", bytes(500_000))
 CONNECT = Connect("id", V5, will=Will("w", b"will"))
 
 
-class Socket(PlayedSocket):
+class Socket(FakeSocket):
     reading = True
 
     def is_reading(self):
@@ -109,7 +109,7 @@ async def test_a_will_is_published_if_the_client_closes_before_the_connack():
 
 
 async def test_reconnects_keep_their_order_and_a_rejected_one_has_no_effect():
-    provider = PlayedProvider()
+    provider = FakeProvider()
     gateway = Gateway(provider)
     for number in range(4):
         gateway.open(CONNECT, Publish(str(number)), Disconnect()).connection_lost(None)

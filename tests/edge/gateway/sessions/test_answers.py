@@ -6,7 +6,7 @@ from contracts.session_event import Granted, Subscription, encode
 from coordinator.sessions.answers import parts_of
 from edge.gateway.sessions.answers import Answers
 from kafkaio import Message
-from tests.edge.gateway.access.house import until
+from tests.edge.gateway.access.harness import until
 
 
 async def test_one_large_part_per_iteration():

@@ -20,7 +20,7 @@ from edge.mqtt.states import State
 Answer = Callable[[list[int]], None]
 
 
-class House:
+class Harness:
     """Changes, with fakes for subscribing and Kafka."""
 
     def __init__(self) -> None:
@@ -48,9 +48,9 @@ TWO = (Subscription("a", 1, True, True, 2, 7), Subscription("b", 2))
 
 
 def test_changes_are_answered_in_order_once_durable() -> None:
-    house = House()
-    house.changes.apply(ChangeWanted("id", "c", "k", TWO, ("x", "y")))
-    (first, tell_first), (second, tell_second), (gone, tell_gone) = house.asked
+    harness = Harness()
+    harness.changes.apply(ChangeWanted("id", "c", "k", TWO, ("x", "y")))
+    (first, tell_first), (second, tell_second), (gone, tell_gone) = harness.asked
     assert isinstance(first, Subscribe)
     [one] = first.subscriptions
     assert (one.filter, one.qos, one.no_local, one.retain_as_published, one.retain_handling) == (
@@ -61,14 +61,14 @@ def test_changes_are_answered_in_order_once_durable() -> None:
     assert gone.filters == ("x", "y")
     tell_gone([0x00, 0x11])
     tell_second([0x97])
-    assert house.answers == []
+    assert harness.answers == []
     tell_first([1])
-    assert house.answers == [CommandAnswer("k", DONE, (1, 0x97, 0x00, 0x11))]
+    assert harness.answers == [CommandAnswer("k", DONE, (1, 0x97, 0x00, 0x11))]
 
 
 def test_a_change_for_an_absent_client_is_to_be_retried() -> None:
-    house = House()
+    harness = Harness()
     for absent in ("unknown", "closed"):
-        house.changes.apply(ChangeWanted("id", absent, "k", TWO))
-    assert house.answers == [CommandAnswer("k", MOVED)] * 2
-    assert house.asked == []
+        harness.changes.apply(ChangeWanted("id", absent, "k", TWO))
+    assert harness.answers == [CommandAnswer("k", MOVED)] * 2
+    assert harness.asked == []

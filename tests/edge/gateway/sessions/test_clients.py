@@ -24,7 +24,7 @@ from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
-from edge.gateway.limits.longest import ExpiryLimits
+from edge.gateway.limits.session_expiry import ExpiryLimits
 from edge.gateway.link.clock import ClusterClock
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.client_types import ClientTypes
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 V5 = ProtocolVersion.V5
 
 
-class House:
+class Harness:
     """A gateway's clients, and the events that they emit."""
 
     def __init__(self, persistence=True, longest=None, *, is_remote=False):
@@ -154,11 +154,11 @@ def persistent(seconds: int) -> Properties:
 
 
 async def test_no_client_is_accepted_before_the_grant() -> None:
-    house = House()
-    connection = house.connect()
-    assert house.state(connection) is State.AWAITING_ACCEPT
-    house.grant()
-    assert house.state(connection) is State.CONNECTED
+    harness = Harness()
+    connection = harness.connect()
+    assert harness.state(connection) is State.AWAITING_ACCEPT
+    harness.grant()
+    assert harness.state(connection) is State.CONNECTED
 
 
 @pytest.mark.mqtt(v5="3.1.2-23")
@@ -176,27 +176,27 @@ async def test_no_client_is_accepted_before_the_grant() -> None:
 async def test_the_connect_request_carries_expiry_and_clean_start(
     version: ProtocolVersion, fields: dict[str, Any], persistence: bool, expiry: int
 ) -> None:
-    house = House(persistence)
-    house.connect(version=version, **fields)
-    [asked] = house.said
+    harness = Harness(persistence)
+    harness.connect(version=version, **fields)
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
     assert (asked.expiry, asked.clean_start) == (expiry, fields.get("clean_start", True))
 
 
 @pytest.mark.parametrize("is_there", [True, False])
 async def test_an_existing_session_is_resumed_with_expiry_0(is_there: bool) -> None:
-    house = House()
-    connection = house.connect(clean_start=False)
-    house.grant(session_present=is_there)
+    harness = Harness()
+    connection = harness.connect(clean_start=False)
+    harness.grant(session_present=is_there)
     assert connection.handle is not None
     assert (connection.handle.is_persistent, connection.handle.expiry) == (is_there, 0)
 
 
 async def test_a_disconnect_sets_the_session_expiry() -> None:
-    house = House()
-    connection = house.connected(properties=persistent(60))
+    harness = Harness()
+    connection = harness.connected(properties=persistent(60))
     connection.data_received(write_packet(Disconnect(0, persistent(5)), V5))
-    [ended] = house.said
+    [ended] = harness.said
     assert isinstance(ended, ConnectionEnded)
     assert ended.expiry == 5
 
@@ -205,96 +205,96 @@ async def test_a_disconnect_sets_the_session_expiry() -> None:
 @pytest.mark.parametrize("version", [ProtocolVersion.V3_1_1, V5])
 async def test_a_client_without_an_id_is_assigned_a_unique_one(version: ProtocolVersion) -> None:
     """It is treated as the client's own id, and returned to MQTT 5 clients."""
-    house = House()
-    clients = [house.connect("", version) for _ in range(50)]
+    harness = Harness()
+    clients = [harness.connect("", version) for _ in range(50)]
     ids = {connection.client_id for connection in clients}
     assert len(ids) == 50
     assert "" not in ids
-    for connection, asked in zip(clients, house.said, strict=True):
+    for connection, asked in zip(clients, harness.said, strict=True):
         assert isinstance(asked, ConnectRequested)
-        house.clients.granted(
+        harness.clients.granted(
             Granted(connection.client_id, asked.connection, session_present=False, expiry=0)
         )
         [connack] = read_all(connection.core.data_to_send(), version)
         assert isinstance(connack, ConnAck)
         told = connack.properties.assigned_client_identifier
         assert told == (connection.client_id if version is V5 else None)
-        assert house.registry.connected(connection.client_id) is connection
+        assert harness.registry.connected(connection.client_id) is connection
 
 
 @pytest.mark.mqtt(v5="4.12.0-1")
 async def test_an_unsupported_authentication_method_is_rejected() -> None:
-    house = House()
-    connection = house.connect(properties=Properties(authentication_method="nobody knows it"))
+    harness = Harness()
+    connection = harness.connect(properties=Properties(authentication_method="nobody knows it"))
     [connack] = read_all(connection.core.data_to_send(), V5)
     assert isinstance(connack, ConnAck)
     assert connack.reason_code == ReasonCode.BAD_AUTHENTICATION_METHOD
     assert connection.core.close_wanted
-    assert house.said == []
+    assert harness.said == []
 
 
 @pytest.mark.mqtt(v3="3.1.2-8 3.1.2-12", v5="3.1.2-8")
 @pytest.mark.parametrize("will", [None, Will("t", b"gone")])
 async def test_a_will_is_published_only_if_the_client_set_one(will: Will | None) -> None:
-    house = House()
-    house.connected(will=will).eof_received()
-    assert house.wills == ([b"gone"] if will else [])
+    harness = Harness()
+    harness.connected(will=will).eof_received()
+    assert harness.wills == ([b"gone"] if will else [])
 
 
 @pytest.mark.mqtt(v3="3.1.2-9 3.1.2-16 3.1.2-17", v5="3.1.2-14 3.1.2-15")
 @pytest.mark.parametrize("retain", [False, True])
 async def test_a_will_keeps_its_topic_payload_qos_and_retain(retain: bool) -> None:
-    house = House()
-    house.connected(will=Will("t", b"gone", 2, retain)).eof_received()
-    [packet] = house.published_wills
+    harness = Harness()
+    harness.connected(will=Will("t", b"gone", 2, retain)).eof_received()
+    [packet] = harness.published_wills
     assert (packet.topic, packet.payload, packet.qos, packet.retain) == ("t", b"gone", 2, retain)
 
 
 @pytest.mark.mqtt(v3="3.1.4-2", v5="3.1.4-3")
 async def test_an_older_connection_here_ends_first() -> None:
-    house = House()
-    older = house.connected()
-    house.connect()
-    assert house.state(older) is State.CLOSED
-    assert house.words() == ["ConnectionEnded", "ConnectRequested"]
+    harness = Harness()
+    older = harness.connected()
+    harness.connect()
+    assert harness.state(older) is State.CLOSED
+    assert harness.words() == ["ConnectionEnded", "ConnectRequested"]
 
 
 async def test_a_takeover_waits_for_the_older_connections_pending_writes() -> None:
-    house = House()
-    older = house.connected(will=Will("t", b"gone"))
-    house.is_slow = True
+    harness = Harness()
+    older = harness.connected(will=Will("t", b"gone"))
+    harness.is_slow = True
     older.held_bytes = 100
-    newer, newest = house.connect(), house.connect()
-    assert house.state(newer) is State.CLOSED  # it never requested a session
-    assert house.words() == []
-    assert house.wills == [b"gone"]
-    house.unfinished.pop()()
-    assert house.words() == []
+    newer, newest = harness.connect(), harness.connect()
+    assert harness.state(newer) is State.CLOSED  # it never requested a session
+    assert harness.words() == []
+    assert harness.wills == [b"gone"]
+    harness.unfinished.pop()()
+    assert harness.words() == []
     older.held_bytes = 0
     assert older.settled is not None
     older.settled()
-    assert house.words() == ["ConnectionEnded", "ConnectRequested"]
-    house.grant()
-    assert house.state(newest) is State.CONNECTED
+    assert harness.words() == ["ConnectionEnded", "ConnectRequested"]
+    harness.grant()
+    assert harness.state(newest) is State.CONNECTED
 
 
 @pytest.mark.parametrize("clean_start", [False, True])
 async def test_a_connect_takes_effect_if_the_client_closes_before_the_grant(clean_start):
-    house = House()
-    house.connect(clean_start=clean_start, properties=persistent(60)).eof_received()
-    assert house.words() == ["ConnectRequested"]
-    house.grant()
-    assert house.words() == ["ConnectRequested", "ConnectionEnded"]
-    assert house.said[-1].expiry == 60  # None would withdraw the CONNECT
-    assert len(house.registry) == 0
+    harness = Harness()
+    harness.connect(clean_start=clean_start, properties=persistent(60)).eof_received()
+    assert harness.words() == ["ConnectRequested"]
+    harness.grant()
+    assert harness.words() == ["ConnectRequested", "ConnectionEnded"]
+    assert harness.said[-1].expiry == 60  # None would withdraw the CONNECT
+    assert len(harness.registry) == 0
 
 
 async def test_a_client_that_is_rejected_before_the_grant_is_reported() -> None:
-    house = House()
-    house.connect(clean_start=False).refuse(ReasonCode.SERVER_UNAVAILABLE)
-    assert house.words() == ["ConnectRequested", "ConnectionEnded"]
-    house.grant()  # it comes too late
-    assert len(house.registry) == 0
+    harness = Harness()
+    harness.connect(clean_start=False).refuse(ReasonCode.SERVER_UNAVAILABLE)
+    assert harness.words() == ["ConnectRequested", "ConnectionEnded"]
+    harness.grant()  # it comes too late
+    assert len(harness.registry) == 0
 
 
 @pytest.mark.parametrize(
@@ -312,42 +312,42 @@ async def test_an_end_reports_sent_offsets_only_after_deliveries(
     granted: dict[str, Any] | None, was_fed: bool, told: tuple[tuple[int, ...], bool]
 ) -> None:
     """Otherwise the earlier offsets remain, as they do if the grant that carries them has not arrived."""
-    house = House()
-    house.has_fed = was_fed
-    connection = house.connect(clean_start=False, properties=persistent(60))
+    harness = Harness()
+    harness.has_fed = was_fed
+    connection = harness.connect(clean_start=False, properties=persistent(60))
     if granted is not None:
-        house.grant(session_present=True, **granted)
+        harness.grant(session_present=True, **granted)
     connection.disconnect(ReasonCode.SERVER_BUSY)
-    ended = house.said[-1]
+    ended = harness.said[-1]
     assert isinstance(ended, ConnectionEnded)
     assert (ended.sent, ended.is_unfed) == told
 
 
 async def test_a_rejected_client_is_not_reported() -> None:
-    house = House()
-    connection = house.connect()
-    [asked] = house.said
+    harness = Harness()
+    connection = harness.connect()
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
-    house.clients.refused(Refused(asked.connection, 0x8E))
-    assert house.state(connection) is State.CLOSED
-    assert house.words() == ["ConnectRequested"]
+    harness.clients.refused(Refused(asked.connection, 0x8E))
+    assert harness.state(connection) is State.CLOSED
+    assert harness.words() == ["ConnectRequested"]
 
 
 async def test_a_multipart_answer_is_reassembled() -> None:
-    house = House()
-    connection = house.connect()
-    house.grant(subscriptions=(Subscription("a"),), is_partial=True)
-    assert house.state(connection) is State.AWAITING_ACCEPT
-    house.grant(subscriptions=(Subscription("b"),), session_present=True)
-    assert house.state(connection) is State.CONNECTED
-    [(granted, _)] = house.resumed
+    harness = Harness()
+    connection = harness.connect()
+    harness.grant(subscriptions=(Subscription("a"),), is_partial=True)
+    assert harness.state(connection) is State.AWAITING_ACCEPT
+    harness.grant(subscriptions=(Subscription("b"),), session_present=True)
+    assert harness.state(connection) is State.CONNECTED
+    [(granted, _)] = harness.resumed
     assert [subscription.filter for subscription in granted.subscriptions] == ["a", "b"]
 
 
 async def test_a_disconnect_for_an_unknown_connection_is_answered() -> None:
-    house = House()
-    house.clients.disconnect_wanted(DisconnectWanted("id", "unknown"))
-    [ended] = house.said
+    harness = Harness()
+    harness.clients.disconnect_wanted(DisconnectWanted("id", "unknown"))
+    [ended] = harness.said
     assert isinstance(ended, ConnectionEnded)
     assert (ended.connection, ended.expiry) == ("unknown", None)
 
@@ -361,78 +361,78 @@ def delayed(seconds: int) -> Will:
 
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.3-9")
 async def test_a_delayed_will_is_left_to_the_owner_on_reconnect() -> None:
-    house = House()
-    connection = house.connected(properties=persistent(60), will=delayed(5))
+    harness = Harness()
+    connection = harness.connected(properties=persistent(60), will=delayed(5))
     connection.eof_received()
-    [waiting] = house.said
+    [waiting] = harness.said
     assert isinstance(waiting, ConnectionEnded)
     assert (waiting.will_delay, waiting.is_will_left) == (5, False)
-    house.clients.disconnect_wanted(DisconnectWanted("id", waiting.connection))
-    assert house.wills == []
-    assert isinstance(house.said[1], ConnectionEnded)
-    assert (house.said[1].will_delay, house.said[1].is_will_left) == (0, True)
-    assert len(house.registry) == 0
+    harness.clients.disconnect_wanted(DisconnectWanted("id", waiting.connection))
+    assert harness.wills == []
+    assert isinstance(harness.said[1], ConnectionEnded)
+    assert (harness.said[1].will_delay, harness.said[1].is_will_left) == (0, True)
+    assert len(harness.registry) == 0
 
 
 @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8")
 async def test_an_uncancelled_delayed_will_is_published() -> None:
-    house = House()
-    house.connected(properties=persistent(1), will=delayed(60)).eof_received()
-    assert house.wills == []
-    await asyncio.wait_for(house.published.wait(), 120.0)
-    assert house.words() == ["ConnectionEnded", "ConnectionEnded"]
+    harness = Harness()
+    harness.connected(properties=persistent(1), will=delayed(60)).eof_received()
+    assert harness.wills == []
+    await asyncio.wait_for(harness.published.wait(), 120.0)
+    assert harness.words() == ["ConnectionEnded", "ConnectionEnded"]
 
 
 @pytest.mark.parametrize(("expiry", "wills"), [(60, []), (0, [b"gone"])])
 async def test_a_delayed_will_on_takeover(expiry: int, wills: list[bytes]) -> None:
     """Only the owner knows whether a persistent session is resumed."""
-    house = House()
-    connection = house.connected(properties=persistent(expiry), will=delayed(5))
+    harness = Harness()
+    connection = harness.connected(properties=persistent(expiry), will=delayed(5))
     assert connection.handle is not None
-    house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id))
-    assert house.wills == wills
-    assert house.words() == ["ConnectionEnded"]
-    assert left(house) == [not wills]
+    harness.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id))
+    assert harness.wills == wills
+    assert harness.words() == ["ConnectionEnded"]
+    assert left(harness) == [not wills]
 
 
-def left(house: House) -> list[bool]:
+def left(harness: Harness) -> list[bool]:
     """For each finally reported end, whether the will is left to the owner."""
     ends = {
-        event.connection: event.is_will_left for event in house.said if isinstance(event, ConnectionEnded)
+        event.connection: event.is_will_left for event in harness.said if isinstance(event, ConnectionEnded)
     }
     return list(ends.values())
 
 
 async def test_shutdown_disconnects_clients_and_leaves_delayed_wills_to_the_owner() -> None:
-    house = House()
-    house.connected(client_id="one", properties=persistent(60), will=delayed(5))
-    house.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
-    house.connected(client_id="three", will=delayed(50))
-    house.connected(client_id="four", properties=persistent(60), will=delayed(0))
-    house.connect("five")
-    house.said.clear()
-    await house.clients.close(1.0)
-    assert house.wills == [b"gone", b"gone"]
-    assert left(house) == [True, True, False, False, False]
-    assert len(house.registry) == 0
+    harness = Harness()
+    harness.connected(client_id="one", properties=persistent(60), will=delayed(5))
+    harness.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
+    harness.connected(client_id="three", will=delayed(50))
+    harness.connected(client_id="four", properties=persistent(60), will=delayed(0))
+    harness.connect("five")
+    harness.said.clear()
+    await harness.clients.close(1.0)
+    assert harness.wills == [b"gone", b"gone"]
+    assert left(harness) == [True, True, False, False, False]
+    assert len(harness.registry) == 0
 
 
 async def test_shutdown_leaves_the_will_of_a_closing_connection_to_the_owner() -> None:
-    house = House()
-    house.is_slow = True
-    house.connected(properties=persistent(60), will=delayed(5)).eof_received()
-    closing = asyncio.create_task(house.clients.close(10.0))
+    harness = Harness()
+    harness.is_slow = True
+    harness.connected(properties=persistent(60), will=delayed(5)).eof_received()
+    closing = asyncio.create_task(harness.clients.close(10.0))
     await asyncio.sleep(0)
-    house.unfinished.pop()()
+    harness.unfinished.pop()()
     await closing
-    assert left(house) == [True]
+    assert left(harness) == [True]
 
 
 async def test_the_owner_gets_the_will_with_the_connect() -> None:
     said = Properties(will_delay_interval=5, message_expiry_interval=10, content_type="text/plain")
-    house = House()
-    house.connect(will=Will("t", b"gone", 1, retain=True, properties=said))
-    [asked] = house.said
+    harness = Harness()
+    harness.connect(will=Will("t", b"gone", 1, retain=True, properties=said))
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
     assert asked.will == KeptWill(
         "t",
@@ -451,24 +451,24 @@ async def test_the_owner_gets_the_will_with_the_connect() -> None:
 
 
 async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None:
-    house = House()
-    house.connected(client_id="one", will=delayed(0))
-    house.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
-    house.connected(client_id="three", properties=persistent(60), will=delayed(50))
-    house.connected(client_id="four", properties=persistent(60))
-    house.said.clear()
-    house.clients.give_up()
-    assert house.wills == []
-    assert left(house) == [True, True, True, False]
+    harness = Harness()
+    harness.connected(client_id="one", will=delayed(0))
+    harness.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
+    harness.connected(client_id="three", properties=persistent(60), will=delayed(50))
+    harness.connected(client_id="four", properties=persistent(60))
+    harness.said.clear()
+    harness.clients.give_up()
+    assert harness.wills == []
+    assert left(harness) == [True, True, True, False]
 
 
 async def test_a_lost_connection_publishes_no_will_locally() -> None:
-    house = House()
-    connection = house.connected(properties=persistent(60), will=delayed(0))
+    harness = Harness()
+    connection = harness.connected(properties=persistent(60), will=delayed(0))
     assert connection.handle is not None
-    house.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id, is_lost=True))
-    assert house.wills == []
-    assert house.words() == ["ConnectionEnded"]
+    harness.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id, is_lost=True))
+    assert harness.wills == []
+    assert harness.words() == ["ConnectionEnded"]
 
 
 @pytest.mark.mqtt(v5="3.2.2-21")
@@ -486,22 +486,22 @@ async def test_a_lost_connection_publishes_no_will_locally() -> None:
 async def test_session_expiry_is_capped_and_reported_to_the_client(
     version: ProtocolVersion, fields: dict[str, Any], expiry: int, told: int | None
 ) -> None:
-    house = House(longest=ExpiryLimits(100, 200))
-    connection = house.connect(version=version, **fields)
-    [asked] = house.said
+    harness = Harness(longest=ExpiryLimits(100, 200))
+    connection = harness.connect(version=version, **fields)
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
     assert asked.expiry == expiry
-    house.grant()
+    harness.grant()
     [connack] = read_all(connection.core.data_to_send(), version)
     assert isinstance(connack, ConnAck)
     assert connack.properties.session_expiry_interval == told
 
 
 async def test_a_disconnect_cannot_exceed_the_session_expiry_cap() -> None:
-    house = House(longest=ExpiryLimits(100, 200))
-    connection = house.connected(properties=persistent(60))
+    harness = Harness(longest=ExpiryLimits(100, 200))
+    connection = harness.connected(properties=persistent(60))
     connection.data_received(write_packet(Disconnect(0, persistent(NEVER)), V5))
-    [ended] = house.said
+    [ended] = harness.said
     assert isinstance(ended, ConnectionEnded)
     assert ended.expiry == 100
 
@@ -510,24 +510,24 @@ async def test_a_disconnect_cannot_exceed_the_session_expiry_cap() -> None:
     ("version", "said"), [(ProtocolVersion.V3_1_1, ReasonCode.SERVER_UNAVAILABLE), (V5, 0x97)]
 )
 async def test_a_client_above_the_session_quota_is_rejected(version: ProtocolVersion, said: int) -> None:
-    house = House()
-    connection = house.connect(version=version)
-    [asked] = house.said
+    harness = Harness()
+    connection = harness.connect(version=version)
+    [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
-    house.clients.refused(Refused(asked.connection, QUOTA_EXCEEDED))
+    harness.clients.refused(Refused(asked.connection, QUOTA_EXCEEDED))
     [connack] = read_all(connection.core.data_to_send(), version)
     assert isinstance(connack, ConnAck)
     assert connack.reason_code == said
-    assert house.state(connection) is State.CLOSED
+    assert harness.state(connection) is State.CLOSED
 
 
 async def test_an_administrative_disconnect_carries_its_reason() -> None:
-    house = House()
-    connection = house.connected()
+    harness = Harness()
+    connection = harness.connected()
     assert connection.handle is not None
     connection.core.data_to_send()
     wanted = DisconnectWanted("id", connection.handle.id, reason_code=ReasonCode.ADMINISTRATIVE_ACTION)
-    house.clients.disconnect_wanted(wanted)
+    harness.clients.disconnect_wanted(wanted)
     [told] = read_all(connection.core.data_to_send(), V5)
     assert told == Disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
-    assert house.words() == ["ConnectionEnded"]
+    assert harness.words() == ["ConnectionEnded"]

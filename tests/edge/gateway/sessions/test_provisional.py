@@ -13,15 +13,15 @@ from edge.mqtt.packets import Disconnect, Publish, PubRel, Subscribe, Subscripti
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.access.house import until
-from tests.edge.gateway.sessions.test_clients import V5, House, persistent
+from tests.edge.gateway.access.harness import until
+from tests.edge.gateway.sessions.test_clients import V5, Harness, persistent
 
 WILL = Will("t", b"gone")
 PERSISTENT = {"clean_start": False, "properties": persistent(60)}
 SUBSCRIBE = Subscribe(9, (Subscription("f" * 1_000, 1),))
 
 
-class Site(House):
+class Site(Harness):
     def __init__(self, directory):
         super().__init__(is_remote=True)
         self.spool, self.handled, self.results, self.session = Spool(directory, "edge", 1 << 20), [], [], None

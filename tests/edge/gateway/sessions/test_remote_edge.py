@@ -9,14 +9,14 @@ from edge.mqtt.packets import Disconnect, Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.access.house import until
-from tests.edge.gateway.sessions.test_clients import V5, House, persistent
+from tests.edge.gateway.access.harness import until
+from tests.edge.gateway.sessions.test_clients import V5, Harness, persistent
 
 
 @pytest.fixture
 async def edge(monkeypatch):
     monkeypatch.setattr(clients, "_SWEEP", 0)
-    return House(is_remote=True)
+    return Harness(is_remote=True)
 
 
 @pytest.mark.parametrize("delay", [0, 30])

@@ -27,9 +27,9 @@ class Stage:
         self.client = SimpleNamespace(
             client_id="id", handle=SimpleNamespace(id="c1"), is_given_up=False, is_will_left=False
         )
-        self.wills = WillPublishing(self.tell, lambda *_: self.happened.append("submitted"), self.check)
+        self.wills = WillPublishing(self.notify, lambda *_: self.happened.append("submitted"), self.check)
 
-    def tell(self, client_id: str, event: Any, durable: Callable[..., None] | None) -> None:
+    def notify(self, client_id: str, event: Any, durable: Callable[..., None] | None) -> None:
         assert client_id == "id"
         assert isinstance(event, WillBegun)
         assert event.connection == "c1"

@@ -11,7 +11,7 @@ from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.states import State
@@ -27,7 +27,7 @@ async def idle():
         await asyncio.sleep(0)
 
 
-class PlayedClient:
+class FakeClient:
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
         self.has_published = self.is_kept = False
@@ -140,7 +140,7 @@ def edge_context(link, *, exclusive):
     return SimpleNamespace(config=config, link=link)
 
 
-class House:
+class Harness:
     """The node gw1. `told` has its session events."""
 
     def __init__(self, *, exclusive=False, is_remote=False):

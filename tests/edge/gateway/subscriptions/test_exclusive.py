@@ -10,19 +10,19 @@ from edge.gateway.subscriptions.exclusive import unwrapped
 from edge.mqtt.packets import Subscription as Wanted
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
-from tests.edge.gateway.subscriptions.harness import House, PlayedClient, idle
+from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 FILTER = "$exclusive/a"
 
 
 @pytest.fixture
 async def edge():
-    return House(exclusive=True)
+    return Harness(exclusive=True)
 
 
 @pytest.fixture
 def client():
-    return PlayedClient(".*", is_persistent=False)
+    return FakeClient(".*", is_persistent=False)
 
 
 async def claim(edge, client):
@@ -96,7 +96,7 @@ async def test_an_unsubscribe_during_a_renewal_frees_the_filter(edge, client):
 
 
 async def test_nothing_is_claimed_while_disabled(client):
-    edge = House()
+    edge = Harness()
     await claim(edge, client)
     assert client.answers == [[ReasonCode.TOPIC_FILTER_INVALID] * 2]
     assert edge.log.records == edge.told == []

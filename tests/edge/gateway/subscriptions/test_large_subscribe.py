@@ -5,7 +5,7 @@ import pytest
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.states import State
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.access.house import V5, until
+from tests.edge.gateway.access.harness import V5, until
 from tests.edge.gateway.publish.test_packet_order import Gateway, send
 
 FILTERS = tuple(f"{number:049}" for number in range(20_000))

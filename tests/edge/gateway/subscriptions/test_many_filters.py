@@ -12,16 +12,16 @@ from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
-from edge.gateway.subscriptions.subscribing import NodeSubscriptions
 from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.states import State
 from telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator
-from tests.edge.gateway.subscriptions.harness import Connections, PlayedClient, edge_context
+from tests.edge.gateway.subscriptions.harness import Connections, FakeClient, edge_context
 from tests.links import FakeLink
 
 COUNT = 1_500
@@ -51,7 +51,7 @@ class FakeGateway:
     """Subscriptions and retained messages for one client, on a Kafka that answers once per round trip."""
 
     def __init__(self, kind):
-        self.client = client = PlayedClient(is_persistent=kind != "clean")
+        self.client = client = FakeClient(is_persistent=kind != "clean")
         client.permissions, client.is_kept, client.handle.client_type = None, kind != "clean", kind
         self.acks, self.events, self.in_flight, self.lookups = [], [], [], []
         client.core.confirm_subscribe = client.core.confirm_unsubscribe = lambda *ack: self.acks.append(ack)

@@ -5,19 +5,19 @@ import pytest
 from contracts.link.port import FENCED, Result
 from contracts.link.subscriptions import RemoveLeftovers, SubscriptionsContradicted
 from edge.mqtt.packets import Subscription
-from tests.edge.gateway.subscriptions.harness import House, PlayedClient, idle
+from tests.edge.gateway.subscriptions.harness import FakeClient, Harness, idle
 
 MANY = [f"f/{number}" for number in range(2_500)]
 
 
 @pytest.fixture
 def client():
-    return PlayedClient(".*")
+    return FakeClient(".*")
 
 
 @pytest.mark.parametrize(("node", "online"), [(None, True), ("gw2", True), ("gw1", False)])
 async def test_a_contradicted_subscription_is_rewritten(client, node, online):
-    edge = House()
+    edge = Harness()
     edge.subscribe(client, "t")
     edge.coordinator.write("c", "t", node, online=online)
     await idle()
@@ -25,7 +25,7 @@ async def test_a_contradicted_subscription_is_rewritten(client, node, online):
 
 
 async def test_a_node_that_has_stalled_rewrites_nothing(client):
-    edge = House()
+    edge = Harness()
     edge.subscribe(client, "t")
     edge.watchdog.check = lambda: setattr(client, "is_given_up", True)
     edge.coordinator.write("c", "t", "gw2")
@@ -34,7 +34,7 @@ async def test_a_node_that_has_stalled_rewrites_nothing(client):
 
 
 async def test_foreign_subscriptions_cause_no_events():
-    edge, events = House(), []
+    edge, events = Harness(), []
     edge.log.listen(SubscriptionsContradicted, events.append)
     for node in ("gw2", "gw3", None):
         edge.coordinator.write("other", "t", node)
@@ -43,7 +43,7 @@ async def test_foreign_subscriptions_cause_no_events():
 
 
 async def test_contradictions_during_a_coordinator_change_are_found(client):
-    edge = House()
+    edge = Harness()
     edge.ask(client, *MANY)
     await idle()
     edge.log.records.clear()
@@ -55,7 +55,7 @@ async def test_contradictions_during_a_coordinator_change_are_found(client):
 
 
 async def test_leftovers_are_removed_without_sending_them_to_the_edge():
-    edge, events = House(), []
+    edge, events = Harness(), []
     edge.log.listen(SubscriptionsContradicted, events.append)
     for client_id in MANY:
         edge.coordinator.write(client_id, "t", "gw1")
@@ -65,7 +65,7 @@ async def test_leftovers_are_removed_without_sending_them_to_the_edge():
 
 
 async def test_a_former_coordinator_removes_no_leftovers():
-    edge = House()
+    edge = Harness()
     edge.coordinator.is_behind = True
     edge.log.ask(RemoveLeftovers(), pytest.fail)
     edge.coordinator.services.close("gw1")
@@ -74,10 +74,10 @@ async def test_a_former_coordinator_removes_no_leftovers():
     assert edge.coordinator.state.locations.get(b"new\0t")
 
 
-@pytest.mark.parametrize("send", [House.ask, House.unsubscribe])
+@pytest.mark.parametrize("send", [Harness.ask, Harness.unsubscribe])
 @pytest.mark.parametrize(("result", "answers"), [(FENCED, []), (Result("too large"), [[0x80]])])
 async def test_a_rejected_change_is_answered_unless_fenced(client, send, result, answers):
-    edge, left = House(), []
+    edge, left = Harness(), []
     edge.subscribe(client, "t")
     edge.log.result = result
     send(edge, client, "t")
@@ -87,7 +87,7 @@ async def test_a_rejected_change_is_answered_unless_fenced(client, send, result,
 
 
 async def test_a_remote_edge_gets_floors_first_and_once_for_all_filters(client):
-    edge = House(is_remote=True)
+    edge = Harness(is_remote=True)
     edge.coordinator.is_behind, edge.coordinator.ends = True, (6, 0, 3)
     edge.ask(client, *MANY)
     edge.ask(client, "t")
@@ -103,7 +103,7 @@ async def test_a_remote_edge_gets_floors_first_and_once_for_all_filters(client):
 async def test_a_filter_that_the_edge_holds_is_served_at_once_unless_the_client_has_published(
     client, has_published
 ):
-    edge, later = House(is_remote=True), PlayedClient(".*")
+    edge, later = Harness(is_remote=True), FakeClient(".*")
     edge.ask(client, "t")
     await idle()
     edge.coordinator.is_behind, later.has_published = True, has_published
@@ -113,7 +113,7 @@ async def test_a_filter_that_the_edge_holds_is_served_at_once_unless_the_client_
 
 
 async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
-    edge, later = House(is_remote=True), PlayedClient(".*")
+    edge, later = Harness(is_remote=True), FakeClient(".*")
     edge.coordinator.is_behind = True
     for one in (client, later):
         edge.ask(one, "t")
@@ -126,13 +126,13 @@ async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
 
 
 async def test_automatic_held_and_shared_filters_need_no_query(client):
-    edge = House(is_remote=True)
+    edge = Harness(is_remote=True)
     edge.subscribing.subscribe_unasked(client, [Subscription("t")])
     assert edge.subscribe(client, "t", "$share/g/t") == [1, 1]
 
 
 async def test_a_restarted_gateway_excludes_old_messages_before_the_router_answers(client):
-    edge = House()
+    edge = Harness()
     edge.coordinator.ends = (6, 3)
     await edge.subscribing.remove_leftovers()
     edge.subscribe(client, "t")

@@ -8,7 +8,7 @@ from tests.edge.gateway.publish import test_ingress
 
 
 async def test_an_earlier_publish_reaches_only_earlier_subscribers():
-    early, publisher = test_fanout.PlayedClient("early"), test_fanout.PlayedClient("p")
+    early, publisher = test_fanout.FakeClient("early"), test_fanout.FakeClient("p")
     node = test_fanout.Setting(early, publisher)
     node.subscribe("early", "t", Subscription(1))
     publishing = test_ingress.Setting(on_durable=node.marks.see)

@@ -18,7 +18,7 @@ from edge.gateway.tracing.tracer import Tracer
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
-from tests.edge.gateway.delivery.test_fanout import PlayedClient, Record, Sent, Setting
+from tests.edge.gateway.delivery.test_fanout import FakeClient, Record, Sent, Setting
 
 PUBLISHES = "tbmq.msg.all"
 
@@ -99,7 +99,7 @@ def test_messages_older_than_the_trace_are_skipped() -> None:
 
 async def test_a_delivery_and_its_acknowledgement() -> None:
     trace = Trace(TraceSwitch("t", None, "a/#", 1))
-    client = PlayedClient("c1")
+    client = FakeClient("c1")
     setting = Setting(client)
     setting.subscribe("c1", "a/+", Subscription(1))
     setting.tracing.active = trace.tracer
@@ -118,7 +118,7 @@ async def test_a_delivery_and_its_acknowledgement() -> None:
 
 async def test_deliveries_to_a_traced_client_are_traced() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
-    setting = Setting(PlayedClient("c1"), PlayedClient("c2"))
+    setting = Setting(FakeClient("c1"), FakeClient("c2"))
     for client in ("c1", "c2"):
         setting.subscribe(client, "a", Subscription(0))
     setting.tracing.active = trace.tracer
@@ -128,7 +128,7 @@ async def test_deliveries_to_a_traced_client_are_traced() -> None:
 
 async def test_a_traced_publishers_message_is_followed_to_all_receivers() -> None:
     trace = Trace(TraceSwitch("t", "p", None, 1))
-    setting = Setting(PlayedClient("c1"), PlayedClient("c2"))
+    setting = Setting(FakeClient("c1"), FakeClient("c2"))
     for client in ("c1", "c2"):
         setting.subscribe(client, "a", Subscription(0))
     setting.tracing.active = trace.tracer
@@ -138,7 +138,7 @@ async def test_a_traced_publishers_message_is_followed_to_all_receivers() -> Non
 
 async def test_unselected_messages_are_not_traced() -> None:
     trace = Trace(TraceSwitch("t", "nobody", "other/#", 1))
-    setting = Setting(PlayedClient("c1"))
+    setting = Setting(FakeClient("c1"))
     setting.subscribe("c1", "a", Subscription(0))
     setting.tracing.active = trace.tracer
     setting.fanout.take([cast(Message, Routed(Sent((0, 1), "a", 0), "a"))])
@@ -168,7 +168,7 @@ async def test_rejected_and_undelivered_messages_are_traced() -> None:
     assert [(step["step"], step["reason"], step["packet_id"]) for step in trace.steps] == [
         ("refused", "not_authorized", 3)
     ]
-    slow = PlayedClient("c1")
+    slow = FakeClient("c1")
     slow.is_slow = True
     setting = Setting(slow)
     setting.subscribe("c1", "a", Subscription(0))

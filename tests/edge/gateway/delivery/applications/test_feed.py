@@ -17,16 +17,16 @@ from contracts.session_event import ApplicationProgress, SessionEvent
 from contracts.shared_record import SOURCES
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.applications import feed as feeds
-from edge.gateway.delivery.applications import reporting
+from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
-from edge.gateway.delivery.applications.reporting import ProgressReporter
+from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from telemetry.counters import Counters
-from tests.edge.gateway.delivery.devices.client import PlayedConnection, message_headers
+from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 
 
 class Record:
@@ -55,21 +55,21 @@ class Setting:
         self, progress: Progress | None = None, sent: Collection[int] | None = (), replay_end: int = 0,
         receive_maximum: int = 10, bounds: Bounds | None = None, resumption=None,
     ) -> None:  # fmt: skip
-        self.client = PlayedConnection(receive_maximum=receive_maximum)
+        self.client = FakeConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
         self.marks = DeduplicationOffsets()
         self.told: list[tuple[Progress, Done | None]] = []
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
         connection = cast(Connection, self.client)
-        self.reporting = ProgressReporter(self._tell)
+        self.progress_reporter = ProgressReporter(self._notify)
         self.feed = ApplicationFeed(
             Sender(connection, "app", self.counters, self.client.find, resumption), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
-            self.marks.see, self.reporting, self.held.append,
+            self.marks.see, self.progress_reporter, self.held.append,
         )  # fmt: skip
 
-    def _tell(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
+    def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
         assert client_id == "c"
         assert isinstance(event, ApplicationProgress)
         assert event.connection == "connection"
@@ -112,24 +112,24 @@ async def test_messages_are_sent_in_order_within_the_window() -> None:
     here.answer(PubAck(packet_id(1)))
     assert here.sent() == [(2, False)]
     assert here.feed.end() == [0, 2]
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     assert here.told == [(Progress(0, acked=(1, 2)), None)]
 
 
 async def test_acknowledgements_are_batched(monkeypatch: Any) -> None:
-    monkeypatch.setattr(reporting, "AT_MOST", 3)
+    monkeypatch.setattr(progress_reporter, "AT_MOST", 3)
     here = Setting()
     here.take(*range(6))
     here.answer(*(PubAck(packet_id(offset)) for offset in range(4)))
     assert [progress.floor for progress, _ in here.told] == [3]
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     assert [progress.floor for progress, _ in here.told] == [3, 4]
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     assert len(here.told) == 2
 
 
 async def test_batched_acknowledgements_are_flushed_automatically(monkeypatch: Any) -> None:
-    monkeypatch.setattr(reporting, "INTERVAL", 0.001)
+    monkeypatch.setattr(progress_reporter, "INTERVAL", 0.001)
     here = Setting()
     here.take(0)
     here.answer(PubAck(packet_id(0)))
@@ -154,7 +154,7 @@ async def test_qos_2_is_recorded_before_pubrel() -> None:  # I5
     assert here.client.packets() == [PubRel(packet_id(0)), PubRel(packet_id(1))]
     assert here.feed.end() == []
     here.answer(PubComp(packet_id(0)))
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     assert (here.told[-1][0].floor, here.told[-1][0].received) == (1, (1,))
 
 
@@ -277,7 +277,7 @@ async def test_a_packet_id_in_use_blocks_later_messages() -> None:
     assert here.sent() == [(65_538, False), (65_540, False)]
 
 
-class PlayedPace:
+class FakePace:
     """A pace whose tokens the test supplies."""
 
     def __init__(self, rate: float, _now: float) -> None:
@@ -290,10 +290,10 @@ class PlayedPace:
 
 
 async def test_the_backlog_is_paced_and_live_messages_follow_it(monkeypatch: Any) -> None:
-    paces: list[PlayedPace] = []
+    paces: list[FakePace] = []
 
-    def make(rate: float, now: float) -> PlayedPace:
-        paces.append(PlayedPace(rate, now))
+    def make(rate: float, now: float) -> FakePace:
+        paces.append(FakePace(rate, now))
         return paces[-1]
 
     monkeypatch.setattr(feeds, "BacklogRate", make)

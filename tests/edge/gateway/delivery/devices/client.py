@@ -22,7 +22,7 @@ from tests.edge.mqtt.test_reading import read_all
 LIMITS = ServerLimits(maximum_in_flight=10)
 
 
-class PlayedConnection:
+class FakeConnection:
     """A feed's view of a connection; the test controls the client side."""
 
     tracer = None

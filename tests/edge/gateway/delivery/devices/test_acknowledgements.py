@@ -10,7 +10,7 @@ import pytest
 from contracts.link.port import Result
 from edge.gateway.delivery.devices import acknowledgements
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
-from tests.edge.gateway.delivery.devices.client import PlayedConnection
+from tests.edge.gateway.delivery.devices.client import FakeConnection
 
 
 class RecordingLink:
@@ -31,7 +31,7 @@ def long_linger(monkeypatch):
 
 
 async def test_pubacks_are_written_after_the_linger():
-    link, connection = RecordingLink(), PlayedConnection()
+    link, connection = RecordingLink(), FakeConnection()
     log = Acknowledgements(link)
     for offsets in ([1, 2, 3], [4, 5]):
         for offset in offsets:
@@ -45,7 +45,7 @@ async def test_pubacks_are_written_after_the_linger():
 
 @pytest.mark.usefixtures("long_linger")
 async def test_the_end_of_a_connection_does_not_wait_for_the_linger():
-    link, connection, settled = RecordingLink(), PlayedConnection(), asyncio.Event()
+    link, connection, settled = RecordingLink(), FakeConnection(), asyncio.Event()
     log = Acknowledgements(link)
     for offset in (1, 2):
         log.acked(connection, offset)
@@ -59,6 +59,6 @@ async def test_the_end_of_a_connection_does_not_wait_for_the_linger():
 @pytest.mark.parametrize("step", ["received", "acked"])
 async def test_a_qos_2_step_does_not_wait_for_the_linger(step):
     link, durable = RecordingLink(), asyncio.Event()
-    getattr(Acknowledgements(link), step)(PlayedConnection(), 7, durable.set)
+    getattr(Acknowledgements(link), step)(FakeConnection(), 7, durable.set)
     assert await link.next() == (b"c", [7])
     assert durable.is_set()

@@ -18,10 +18,10 @@ from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.reason_codes import ReasonCode
 from telemetry.counters import Counters
-from tests.edge.gateway.delivery.devices.client import PlayedConnection, message
+from tests.edge.gateway.delivery.devices.client import FakeConnection, message
 
 
-class PlayedAcknowledgements:
+class FakeAcknowledgements:
     """Records acknowledgements; the test decides when a PUBREC is durable."""
 
     def __init__(self) -> None:
@@ -46,8 +46,8 @@ class Setting:
     """A feed and its client."""
 
     def __init__(self, receive_maximum=10, resumption=None, client=None):
-        self.client = client or PlayedConnection(receive_maximum=receive_maximum)
-        self.log = PlayedAcknowledgements()
+        self.client = client or FakeConnection(receive_maximum=receive_maximum)
+        self.log = FakeAcknowledgements()
         self.counters = Counters()
         self.buffer = Buffer("c", 0, 100, 10_000, 10)
         self.sender = Sender(self.client, "log", self.counters, self.client.find, resumption)

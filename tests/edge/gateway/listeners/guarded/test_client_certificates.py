@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from admin.node.server import reload_on_hangup
-from tests.edge.gateway.listeners.doorman import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     client_context,
@@ -26,14 +26,14 @@ from tests.live.peers import eventually
 
 async def shown(settings: dict[str, Any], own: ssl.SSLContext) -> tuple[bytes, ...] | None:
     """The certificates that a client with this context presented; None if it is rejected."""
-    async with open_listeners(**settings) as (doorman, listeners):
+    async with open_listeners(**settings) as (fake_gateway, listeners):
         try:
             async with tls_client(listeners.tls, own) as client:
                 await client.enter()
-                return doorman.inside[0].certificates
+                return fake_gateway.inside[0].certificates
         except (OSError, asyncio.IncompleteReadError):
-            await eventually(lambda: doorman.counters.failed_handshakes == 1, "it is counted")
-            assert (doorman.inside, doorman.counters.connections) == ([], 0)
+            await eventually(lambda: fake_gateway.counters.failed_handshakes == 1, "it is counted")
+            assert (fake_gateway.inside, fake_gateway.counters.connections) == ([], 0)
             return None
 
 
@@ -82,7 +82,7 @@ async def test_a_resumed_session_shows_its_own_certificate(
     context = client_context(authority, device)
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     required = settings | {"tls_client_auth": "required", "tls_client_authorities": authority.root}
-    async with open_listeners(**required) as (doorman, listeners):
+    async with open_listeners(**required) as (fake_gateway, listeners):
         assert listeners.tls is not None
 
         def visit(session: ssl.SSLSession | None) -> ssl.SSLSession | None:
@@ -96,11 +96,11 @@ async def test_a_resumed_session_shows_its_own_certificate(
                 return session
 
         session = await within(asyncio.to_thread(visit, None))
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
         seen: list[tuple[bytes, ...]] = []
-        doorman.arrived = lambda connection: seen.append(connection.certificates)
+        fake_gateway.arrived = lambda connection: seen.append(connection.certificates)
         await within(asyncio.to_thread(visit, session))
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
         assert seen == [(device.der,)]
 
 

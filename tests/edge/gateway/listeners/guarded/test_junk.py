@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.edge.gateway.listeners.doorman import open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     client_context,
@@ -25,7 +25,7 @@ async def test_junk_and_idle_sockets_do_not_block_clients(
     """Clients connect while 110 sockets never finish a handshake; those sockets are cleaned up."""
     junk = [b""] * 50 + [connect_packet("plain")] * 50 + [client_hello()] * 10
     brief = {"handshake_timeout": 1.0, "connect_timeout": 1.0}
-    async with open_listeners(**settings, **brief) as (doorman, listeners):
+    async with open_listeners(**settings, **brief) as (fake_gateway, listeners):
         assert listeners.tls is not None
         sockets = [await within(asyncio.open_connection(*listeners.tls)) for _ in junk]
         for (_, writer), sent in zip(sockets, junk, strict=True):
@@ -37,8 +37,8 @@ async def test_junk_and_idle_sockets_do_not_block_clients(
         for reader, writer in sockets:
             await heard(reader)
             writer.close()
-        await eventually(lambda: doorman.counters.failed_handshakes == len(junk), "all are counted")
-        assert len(doorman.inside) == doorman.counters.connections == 5
+        await eventually(lambda: fake_gateway.counters.failed_handshakes == len(junk), "all are counted")
+        assert len(fake_gateway.inside) == fake_gateway.counters.connections == 5
     # the fixture also checks for leaked tasks and descriptors
 
 
@@ -66,7 +66,7 @@ async def test_the_connection_limit_includes_handshakes(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
     """A slot is freed when its socket closes."""
-    async with open_listeners(**settings, tls_max_connections=2) as (doorman, listeners):
+    async with open_listeners(**settings, tls_max_connections=2) as (fake_gateway, listeners):
         assert listeners.tls is not None
         context = client_context(authority)
         async with tls_client(listeners.tls, context) as first:
@@ -75,13 +75,13 @@ async def test_the_connection_limit_includes_handshakes(
             with pytest.raises((OSError, asyncio.IncompleteReadError)):
                 async with tls_client(listeners.tls, context) as third:
                     await third.enter("third")
-            assert doorman.counters.connections_over_limit == 1
+            assert fake_gateway.counters.connections_over_limit == 1
             silent[1].close()
-            await eventually(lambda: doorman.counters.failed_handshakes == 1, "it is counted")
+            await eventually(lambda: fake_gateway.counters.failed_handshakes == 1, "it is counted")
             async with tls_client(listeners.tls, context) as second:
                 await second.enter("second")
         for _ in range(2):
-            await within(doorman.ends.get())
+            await within(fake_gateway.ends.get())
         async with tls_client(listeners.tls, context) as next_one, tls_client(listeners.tls, context) as last:
             await next_one.enter("next")
             await last.enter("last")

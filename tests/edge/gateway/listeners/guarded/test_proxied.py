@@ -16,7 +16,7 @@ from websockets.frames import Frame, Opcode
 from edge.gateway.listeners import guarded_port
 from edge.mqtt.packets import Publish
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import Doorman, open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway, open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     V5,
@@ -41,15 +41,15 @@ async def connected(address: tuple[str, int] | None) -> tuple[asyncio.StreamRead
     return await within(asyncio.open_connection(*address))
 
 
-async def entered(doorman: Doorman, sent: bytes, address: tuple[str, int] | None) -> tuple[str, str]:
+async def entered(fake_gateway: FakeGateway, sent: bytes, address: tuple[str, int] | None) -> tuple[str, str]:
     """The recorded origin of a client that sends these bytes and is accepted."""
     _, writer = await connected(address)
     writer.write(sent)
-    await within(doorman.published.get())
-    connection = doorman.inside[-1]
+    await within(fake_gateway.published.get())
+    connection = fake_gateway.inside[-1]
     known = connection.peer, connection.host
     writer.close()
-    await within(doorman.ends.get())
+    await within(fake_gateway.ends.get())
     return known
 
 
@@ -57,33 +57,33 @@ async def entered(doorman: Doorman, sent: bytes, address: tuple[str, int] | None
 async def test_the_proxy_header_sets_the_address_over_tcp_and_websocket(header: bytes) -> None:
     """What follows the header in the same segment is not lost."""
     packets = connect_packet("c") + write_packet(Publish("t", b""), V5)
-    async with open_listeners(proxied=True, ws_enabled=True) as (doorman, listeners):
-        assert await entered(doorman, header + packets, listeners.tcp) == (PROXY_SAYS, "192.0.2.7")
+    async with open_listeners(proxied=True, ws_enabled=True) as (fake_gateway, listeners):
+        assert await entered(fake_gateway, header + packets, listeners.tcp) == (PROXY_SAYS, "192.0.2.7")
         reader, writer = await connected(listeners.websocket)
         writer.write(header + request())
         await within(reader.readuntil(b"\r\n\r\n"))
         writer.write(Frame(Opcode.BINARY, packets).serialize(mask=True))
-        await within(doorman.published.get())
-        assert doorman.inside[-1].peer == PROXY_SAYS
+        await within(fake_gateway.published.get())
+        assert fake_gateway.inside[-1].peer == PROXY_SAYS
         writer.close()
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
 
 
 @pytest.mark.parametrize("header", [LINE, BINARY])
 async def test_the_header_comes_before_the_handshake(
     authority: Authority, settings: dict[str, Any], header: bytes
 ) -> None:
-    async with open_listeners(**settings, proxied=True) as (doorman, listeners):
+    async with open_listeners(**settings, proxied=True) as (fake_gateway, listeners):
         _, writer = await connected(listeners.tls)
         for at in range(0, len(header), 7):
             writer.write(header[at : at + 7])
             await writer.drain()
         await within(writer.start_tls(client_context(authority), server_hostname="127.0.0.1"))
         writer.write(connect_packet("c") + write_packet(Publish("t", b""), V5))
-        await within(doorman.published.get())
-        assert doorman.inside[-1].peer == PROXY_SAYS
+        await within(fake_gateway.published.get())
+        assert fake_gateway.inside[-1].peer == PROXY_SAYS
         writer.close()
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
 
         with pytest.raises(
             (OSError, asyncio.IncompleteReadError)
@@ -93,17 +93,17 @@ async def test_the_header_comes_before_the_handshake(
 
 
 async def test_the_proxys_own_connections_use_the_socket_address() -> None:
-    async with open_listeners(proxied=True) as (doorman, listeners):
+    async with open_listeners(proxied=True) as (fake_gateway, listeners):
         packets = connect_packet("c") + write_packet(Publish("t", b""), V5)
         for header in (LOCAL, b"PROXY UNKNOWN\r\n"):
-            peer, host = await entered(doorman, header + packets, listeners.tcp)
+            peer, host = await entered(fake_gateway, header + packets, listeners.tcp)
             assert peer.startswith("('127.0.0.1', ")
             assert host == "127.0.0.1"
 
 
 async def test_proxy_headers_are_not_trusted_unless_configured() -> None:
     """One listener may be behind a proxy, and another not."""
-    async with open_listeners(ws_enabled=True, ws_proxied=True) as (doorman, listeners):
+    async with open_listeners(ws_enabled=True, ws_proxied=True) as (fake_gateway, listeners):
         reader, writer = await connected(listeners.tcp)
         writer.write(LINE * 3 + connect_packet("c"))
         assert await heard(reader) == b""
@@ -112,11 +112,11 @@ async def test_proxy_headers_are_not_trusted_unless_configured() -> None:
         writer.write(request())
         assert await heard(reader) == b""
         writer.close()
-        assert doorman.inside == []
-        await within(doorman.ends.get())
-    async with open_listeners(proxied=True, tcp_proxied=False) as (doorman, listeners):
+        assert fake_gateway.inside == []
+        await within(fake_gateway.ends.get())
+    async with open_listeners(proxied=True, tcp_proxied=False) as (fake_gateway, listeners):
         packets = connect_packet("c") + write_packet(Publish("t", b""), V5)
-        assert (await entered(doorman, packets, listeners.tcp))[1] == "127.0.0.1"
+        assert (await entered(fake_gateway, packets, listeners.tcp))[1] == "127.0.0.1"
 
 
 @pytest.mark.parametrize(
@@ -127,38 +127,38 @@ async def test_invalid_or_missing_headers_close_the_connection(
     junk: bytes, leaves: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "edge.gateway.listeners")
-    async with open_listeners(proxied=True, handshake_timeout=0.5) as (doorman, listeners):
+    async with open_listeners(proxied=True, handshake_timeout=0.5) as (fake_gateway, listeners):
         reader, writer = await connected(listeners.tcp)
         writer.write(junk)
         if leaves:
             writer.write_eof()
         assert await heard(reader) == b""
         writer.close()
-        await eventually(lambda: doorman.counters.failed_handshakes == 1, "it is counted")
-        assert doorman.counters.connections == 0
+        await eventually(lambda: fake_gateway.counters.failed_handshakes == 1, "it is counted")
+        assert fake_gateway.counters.connections == 0
         assert "before MQTT" in caplog.text
 
 
 async def test_the_connection_limit_is_enforced() -> None:
-    async with open_listeners(tcp_max_connections=2, ws_enabled=True) as (doorman, listeners):
+    async with open_listeners(tcp_max_connections=2, ws_enabled=True) as (fake_gateway, listeners):
         async with tls_client(listeners.tcp, None) as first:
             await first.enter("first")
             silent = await connected(listeners.tcp)
             reader, writer = await connected(listeners.tcp)
             assert await heard(reader) == b""
             writer.close()
-            assert doorman.counters.connections_over_limit == 1
+            assert fake_gateway.counters.connections_over_limit == 1
             reader, writer = await connected(listeners.websocket)  # which has a limit of its own: none
             writer.write(request())
             await within(reader.readuntil(b"\r\n\r\n"))
             writer.close()
             silent[1].close()
             for _ in range(2):
-                await within(doorman.ends.get())
+                await within(fake_gateway.ends.get())
             async with tls_client(listeners.tcp, None) as second:
                 await second.enter("second")
                 await first.ping()
-        assert doorman.counters.connections_over_limit == 1
+        assert fake_gateway.counters.connections_over_limit == 1
 
 
 async def test_a_host_name_binds_and_a_foreign_address_fails() -> None:
@@ -178,7 +178,7 @@ async def test_accepting_resumes_after_descriptor_exhaustion(
 ) -> None:
     """Each failed attempt is logged once, and waiting clients are accepted when descriptors are free."""
     monkeypatch.setattr(guarded_port, "_ERROR_PAUSE", 0.1)
-    async with open_listeners(tcp_max_connections=10) as (doorman, listeners):
+    async with open_listeners(tcp_max_connections=10) as (fake_gateway, listeners):
         client = socket.socket()
         allowed = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (1, allowed[1]))
@@ -190,6 +190,6 @@ async def test_accepting_resumes_after_descriptor_exhaustion(
         assert "cannot accept connections: Too many open files" in caplog.text
         _, writer = await asyncio.open_connection(sock=client)
         writer.write(connect_packet("c") + write_packet(Publish("t", b""), V5))
-        await within(doorman.published.get())
+        await within(fake_gateway.published.get())
         writer.close()
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())

@@ -21,7 +21,7 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.writing import write_packet
 from telemetry.counters import Counters
-from tests.edge.gateway.listeners.doorman import Doorman, make_slow, open_listeners, within
+from tests.edge.gateway.listeners.fake_gateway import FakeGateway, make_slow, open_listeners, within
 from tests.edge.gateway.listeners.guarded.authority import Authority
 from tests.edge.gateway.listeners.guarded.tls_clients import (
     PINGREQ,
@@ -35,25 +35,25 @@ from tests.live.peers import eventually
 
 
 async def test_a_tls_client_connects_and_is_served(authority: Authority, settings: dict[str, Any]) -> None:
-    async with open_listeners(**settings) as (doorman, listeners):
+    async with open_listeners(**settings) as (fake_gateway, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             await client.enter()
             client.writer.write(write_packet(Publish("t", bytes(50_000)), V5))
-            assert (await within(doorman.published.get())).payload == bytes(50_000)
+            assert (await within(fake_gateway.published.get())).payload == bytes(50_000)
             await client.ping()
-            [connection] = doorman.inside
+            [connection] = fake_gateway.inside
             assert connection.host == "127.0.0.1"
             assert connection.certificates == ()
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
         assert connection.certificates == ()
-    assert doorman.counters.failed_handshakes == 0
+    assert fake_gateway.counters.failed_handshakes == 0
 
 
 async def test_packets_sent_with_the_end_of_the_handshake_are_processed(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
     """Neither the packets nor the close that follows them are lost."""
-    async with open_listeners(**settings) as (doorman, listeners):
+    async with open_listeners(**settings) as (fake_gateway, listeners):
         incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         tls = client_context(authority).wrap_bio(incoming, outgoing, server_hostname="127.0.0.1")
         assert listeners.tls is not None
@@ -69,8 +69,8 @@ async def test_packets_sent_with_the_end_of_the_handshake_are_processed(
         with pytest.raises(ssl.SSLWantReadError):
             tls.unwrap()
         writer.write(outgoing.read())  # the handshake's end, CONNECT, PUBLISH and the close, in one segment
-        assert (await within(doorman.published.get())).payload == b"bye"
-        await within(doorman.ends.get())
+        assert (await within(fake_gateway.published.get())).payload == b"bye"
+        await within(fake_gateway.ends.get())
         while await within(reader.read(65_536)):
             pass
         writer.close()
@@ -94,23 +94,23 @@ async def test_only_permitted_tls_versions_are_negotiated(
     context = client_context(authority)
     context.set_ciphers("ALL:@SECLEVEL=0")  # the client would speak the old ones
     context.minimum_version, context.maximum_version = lowest, highest
-    async with open_listeners(**settings) as (doorman, listeners):
+    async with open_listeners(**settings) as (fake_gateway, listeners):
         if gets_in:
             async with tls_client(listeners.tls, context) as client:
                 await client.enter()
         else:
             with pytest.raises((ConnectionError, ssl.SSLError)):
                 await tls_client(listeners.tls, context).__aenter__()
-            await eventually(lambda: doorman.counters.failed_handshakes == 1, "it is counted")
+            await eventually(lambda: fake_gateway.counters.failed_handshakes == 1, "it is counted")
             assert "UNSUPPORTED_PROTOCOL" in caplog.text
 
 
 async def test_a_handshake_without_connect_is_closed(authority: Authority, settings: dict[str, Any]) -> None:
     """The time for a CONNECT runs from the socket's opening, the handshake included."""
-    async with open_listeners(**settings, connect_timeout=0.5) as (doorman, listeners):
+    async with open_listeners(**settings, connect_timeout=0.5) as (fake_gateway, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             assert await within(client.reader.read()) == b""
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
 
 
 async def test_a_client_that_does_not_read_is_marked_slow_and_can_be_closed(
@@ -119,15 +119,15 @@ async def test_a_client_that_does_not_read_is_marked_slow_and_can_be_closed(
     """Back-pressure works through TLS, and a full socket does not prevent closing."""
     monkeypatch.setattr("edge.gateway.connections.connection._CLOSE_TIMEOUT", 0.2)
     async with (
-        open_listeners(**settings) as (doorman, listeners),
+        open_listeners(**settings) as (fake_gateway, listeners),
         tls_client(listeners.tls, client_context(authority)) as client,
     ):
         await client.enter()
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
-        [connection] = doorman.inside
+        [connection] = fake_gateway.inside
         assert make_slow(connection) > 0
         connection.disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
-        await within(doorman.closed.get())
+        await within(fake_gateway.closed.get())
         client.writer.transport.abort()
 
 
@@ -135,16 +135,16 @@ async def test_data_after_the_servers_close_is_ignored(
     authority: Authority, settings: dict[str, Any]
 ) -> None:
     """The data is discarded without an error."""
-    async with open_listeners(**settings) as (doorman, listeners):
+    async with open_listeners(**settings) as (fake_gateway, listeners):
         async with tls_client(listeners.tls, client_context(authority)) as client:
             await client.enter()
-            [connection] = doorman.inside
+            [connection] = fake_gateway.inside
             connection.disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
             client.writer.write(PINGREQ * 3)
             connection.changed()
             assert (await within(client.reader.read()))[:1] == b"\xe0"
-        await within(doorman.closed.get())
-        assert doorman.ends.qsize() == 1
+        await within(fake_gateway.closed.get())
+        assert fake_gateway.ends.qsize() == 1
 
 
 async def test_paho_connects_with_a_client_certificate(
@@ -156,7 +156,7 @@ async def test_paho_connects_with_a_client_certificate(
         "wss_enabled": True, "tls_client_auth": "required", "wss_client_auth": "required",
         "tls_client_authorities": authority.root,
     }  # fmt: skip
-    async with open_listeners(**settings, **demands) as (doorman, listeners):
+    async with open_listeners(**settings, **demands) as (fake_gateway, listeners):
 
         def visit(transport: Literal["tcp", "websockets"], address: tuple[str, int]) -> None:
             client = paho.Client(
@@ -172,16 +172,16 @@ async def test_paho_connects_with_a_client_certificate(
         for transport, address in (("tcp", listeners.tls), ("websockets", listeners.wss)):
             assert address is not None
             visiting = asyncio.create_task(asyncio.to_thread(visit, transport, address))  # type: ignore[arg-type]
-            assert (await within(doorman.published.get())).payload == transport.encode()
-            assert doorman.inside[-1].certificates == (device.der, authority.own.der)
+            assert (await within(fake_gateway.published.get())).payload == transport.encode()
+            assert fake_gateway.inside[-1].certificates == (device.der, authority.own.der)
             await within(visiting)
-            await within(doorman.ends.get())
+            await within(fake_gateway.ends.get())
 
 
 async def test_websocket_over_tls(authority: Authority, settings: dict[str, Any]) -> None:
     """Uses the TLS listener's certificate, and large messages in both directions."""
     secure = settings | {"tls_enabled": False, "wss_enabled": True}
-    async with open_listeners(**secure) as (doorman, listeners):
+    async with open_listeners(**secure) as (fake_gateway, listeners):
         assert listeners.tls is None
         assert listeners.wss is not None
         url = f"wss://127.0.0.1:{listeners.wss[1]}/mqtt"
@@ -191,14 +191,14 @@ async def test_websocket_over_tls(authority: Authority, settings: dict[str, Any]
             await client.send(connect_packet("c"))
             assert (await within(client.recv()))[:1] == b"\x20"
             await client.send(write_packet(Publish("t", bytes(50_000)), V5))
-            assert (await within(doorman.published.get())).payload == bytes(50_000)
-            [connection] = doorman.inside
+            assert (await within(fake_gateway.published.get())).payload == bytes(50_000)
+            [connection] = fake_gateway.inside
             sent, came = make_slow(connection), 0
             while came < sent * 100_000:
                 came += len(await within(client.recv()))
             await client.send(PINGREQ)
             assert (await within(client.recv())) == PINGRESP
-        await within(doorman.ends.get())
+        await within(fake_gateway.ends.get())
 
 
 async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
@@ -206,8 +206,8 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
 ) -> None:
     every = settings | {"tcp_enabled": True, "ws_enabled": True, "wss_enabled": True}
     config = GatewayConfig(node="gw1", kafka="none", port=0, tls_port=0, ws_port=0, wss_port=0, **every)
-    doorman = Doorman(ServerLimits())
-    listeners = Listeners(config, doorman.over_tcp, doorman.counters, config.max_packet_size)
+    fake_gateway = FakeGateway(ServerLimits())
+    listeners = Listeners(config, fake_gateway.over_tcp, fake_gateway.counters, config.max_packet_size)
     where = await listeners.open()
     assert listeners.tls
     assert listeners.websocket
@@ -221,7 +221,7 @@ async def test_all_listeners_are_reported_and_a_bind_error_names_the_address(
     }
     taken = GatewayConfig(node="gw2", kafka="none", port=0, tls_port=listeners.tls[1], **settings)
     with pytest.raises(OSError, match="in use") as raised:
-        await Listeners(taken, doorman.over_tcp, doorman.counters, taken.max_packet_size).open()
+        await Listeners(taken, fake_gateway.over_tcp, fake_gateway.counters, taken.max_packet_size).open()
     assert raised.value.filename == f"127.0.0.1:{listeners.tls[1]}"
     listeners.close()
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from edge.mqtt.packets import Connect
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.writing import write_packet
-from tests.edge.gateway.listeners.doorman import within
+from tests.edge.gateway.listeners.fake_gateway import within
 from tests.edge.gateway.listeners.guarded.authority import Authority, Issued
 
 V5 = ProtocolVersion.V5

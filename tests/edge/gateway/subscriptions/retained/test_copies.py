@@ -12,7 +12,7 @@ from edge.gateway.limits.rate import Rate, Window
 from edge.gateway.subscriptions.retained import copies, order, reading
 from edge.mqtt.reason_codes import ReasonCode
 from tests.coordinator.retained.fakes import settle
-from tests.edge.gateway.subscriptions.retained.setting import Setting
+from tests.edge.gateway.subscriptions.retained.harness import Setting
 
 COUNT, PAGE = 600, 120
 ALL = list(range(COUNT))

@@ -4,7 +4,7 @@ import pytest
 
 from edge.gateway.subscriptions.retained import catch_up
 from tests.coordinator.retained.fakes import settle
-from tests.edge.gateway.subscriptions.retained.setting import SUBSCRIBED_AT, Setting
+from tests.edge.gateway.subscriptions.retained.harness import SUBSCRIBED_AT, Setting
 
 FAILED = 0x80
 UNROUTED, ROUTED = (SUBSCRIBED_AT,), (SUBSCRIBED_AT + 1,)

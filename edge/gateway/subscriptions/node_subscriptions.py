@@ -18,7 +18,7 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.link.replies import ask
 from edge.gateway.settings.denied_filters import DeniedFilters
-from edge.gateway.subscriptions.contradictions import SubscriptionChecker
+from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors

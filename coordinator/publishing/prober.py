@@ -9,7 +9,7 @@ from functools import partial
 
 from contracts import probe_record
 from contracts.probe_record import ProbeAnswer
-from coordinator.publishing.pruning import RoutePruner
+from coordinator.publishing.route_pruner import RoutePruner
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message

@@ -23,16 +23,16 @@ from contracts.session_event import APPLICATION, NEVER, Subscription
 from contracts.state_record import FailingCheck, Latency, Rates
 from identity.database import open_database
 from stores.historical.store import StatisticsStore
-from tests.admin.api.cluster import PlayedCluster
-from tests.admin.cluster.house import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, PlayedParts
+from tests.admin.api.cluster import FakeCluster
+from tests.admin.cluster.fakes import ACTIVE, COORDINATOR, EDGE, GATEWAY, SINK, STANDBY, FakeParts
 
 SECONDS_BETWEEN = 2.0
 """The components' reporting interval."""
 
 
-def played_clients() -> PlayedCluster:
+def fake_clients() -> FakeCluster:
     """Clients of all kinds, what they subscribe to, and what is retained."""
-    cluster = PlayedCluster()
+    cluster = FakeCluster()
     for number in range(60):
         cluster.connect(
             f"lamp-{number:02}", f"gw{1 + number % 2}", 3600, address=f"192.0.2.{number}", keep_alive=60
@@ -51,9 +51,9 @@ def played_clients() -> PlayedCluster:
     return cluster
 
 
-def played_parts(statistics: str) -> PlayedParts:
+def fake_parts(statistics: str) -> FakeParts:
     """Component states and an hour of statistics."""
-    parts = PlayedParts(SinkUrls(statistics=statistics))
+    parts = FakeParts(SinkUrls(statistics=statistics))
     parts.states.view = StateView()
     parts.kafka.known_groups["sluicemq-sessions"] = Group("sluicemq-sessions", "Stable", ["gw1"], {})
     store = StatisticsStore(statistics)
@@ -73,7 +73,7 @@ def _counted(minutes: int) -> dict[str, int]:
     }  # fmt: skip
 
 
-def keep_saying(parts: PlayedParts, stop: threading.Event, failing: tuple[FailingCheck, ...]) -> None:
+def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingCheck, ...]) -> None:
     """Report component states until stopped."""
     began_ms = round(time.time() * 1000) - 9_000_000
     gateway = replace(
@@ -113,11 +113,11 @@ def main(database: str, statistics: str, *failures: str) -> None:
     """Serve until terminated; gw1, the router and the sink report these failures."""
     failing = tuple(FailingCheck("work", reason, 1) for reason in failures)
     opened = open_database(database)
-    parts = played_parts(statistics)
+    parts = fake_parts(statistics)
     stop = threading.Event()
     threading.Thread(target=keep_saying, args=(parts, stop, failing), daemon=True).start()
     parts.cluster.recent.start()
-    app = create_app(Services(opened, clients=played_clients().services, cluster=parts.cluster))
+    app = create_app(Services(opened, clients=fake_clients().services, cluster=parts.cluster))
     mount_console(app)
     config = server_config(app, "127.0.0.1", 0)
     bound = config.bind_socket()

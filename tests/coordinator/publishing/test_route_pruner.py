@@ -9,7 +9,7 @@ import pytest
 
 from contracts.persisted_log import Repeats
 from contracts.probe_record import ProbeAnswer
-from coordinator.publishing.probing import Prober
+from coordinator.publishing.prober import Prober
 from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets

@@ -56,7 +56,7 @@ class Clock:
         return self.now
 
 
-class PlayedStates:
+class FakeStates:
     """State records that the test supplies."""
 
     def __init__(self) -> None:
@@ -83,10 +83,10 @@ class PlayedStates:
 
 
 @dataclass
-class PlayedKafka(KafkaObserver):
+class FakeKafka(KafkaObserver):
     """Fake Kafka topics and groups."""
 
-    bootstrap: str = "played:1"
+    bootstrap: str = "fake:1"
     there: dict[str, KafkaTopic] = field(default_factory=dict)
     bounds_of: dict[Place, tuple[int, int]] = field(default_factory=dict)
     known_groups: dict[str, Group] = field(default_factory=dict)
@@ -99,7 +99,7 @@ class PlayedKafka(KafkaObserver):
     @contextmanager
     def topics(self) -> Iterator[TopicAdministration]:
         self._check()
-        yield cast(TopicAdministration, PlayedAdministration(self.there))
+        yield cast(TopicAdministration, FakeAdministration(self.there))
 
     def partitions(self, prefix: str = "") -> dict[str, list[dict[str, Any]]]:
         self._check()
@@ -133,10 +133,10 @@ class PlayedKafka(KafkaObserver):
 
     def _check(self) -> None:
         if self.is_gone:
-            raise KafkaUnavailableError("No Kafka answers at played:1: check the address and that it runs.")
+            raise KafkaUnavailableError("No Kafka answers at fake:1: check the address and that it runs.")
 
 
-class PlayedAdministration:
+class FakeAdministration:
     """Creates and deletes topics in a dictionary."""
 
     def __init__(self, there: dict[str, KafkaTopic]) -> None:
@@ -158,16 +158,16 @@ class PlayedAdministration:
         return self._there.pop(name, None) is not None
 
 
-class PlayedParts:
+class FakeParts:
     """The observed cluster and its fakes."""
 
     def __init__(self, sinks: SinkUrls | None = None) -> None:
         self.names = KafkaTopics()
-        self.states = PlayedStates()
-        self.kafka = PlayedKafka()
+        self.states = FakeStates()
+        self.kafka = FakeKafka()
         self.kafka.add(*self.names.shared(publish_partitions=2), *self.names.of_node("gw1"))
         self.cluster = ObservedCluster(
-            ClusterSettings("played:1", sinks=sinks or SinkUrls()), self.states, self.kafka
+            ClusterSettings("fake:1", sinks=sinks or SinkUrls()), self.states, self.kafka
         )
 
     def other(self, node: str, **changes: Any) -> GatewayState:

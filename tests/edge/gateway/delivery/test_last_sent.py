@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
-from edge.gateway.delivery import newest as newest_module
-from edge.gateway.delivery.newest import LastSent
+from edge.gateway.delivery import last_sent
+from edge.gateway.delivery.last_sent import LastSent
 from edge.gateway.subscriptions.local import Subscription
 
 
@@ -66,6 +66,6 @@ def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
 
 def test_remembered_offsets_are_bounded() -> None:
     newest = LastSent()
-    for number in range(2 * newest_module._REMEMBERED):
+    for number in range(2 * last_sent._REMEMBERED):
         newest.is_behind(live(number, f"t/{number}"), held("#"))
-    assert len(newest._sent) == newest_module._REMEMBERED
+    assert len(newest._sent) == last_sent._REMEMBERED

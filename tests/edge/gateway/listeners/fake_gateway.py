@@ -47,11 +47,11 @@ class Shell(Connection):
     def connection_lost(self, exc: Exception | None) -> None:
         """See `Connection`."""
         super().connection_lost(exc)
-        cast(Doorman, self._handler).closed.put_nowait(None)
+        cast(FakeGateway, self._handler).closed.put_nowait(None)
 
 
 @dataclass
-class Doorman:
+class FakeGateway:
     """A connection `Handler` that accepts every client and records events."""
 
     limits: ServerLimits
@@ -112,35 +112,35 @@ class Doorman:
 
 
 @asynccontextmanager
-async def open_door(limits: ServerLimits, *, websocket: bool) -> AsyncIterator[Doorman]:
+async def open_door(limits: ServerLimits, *, websocket: bool) -> AsyncIterator[FakeGateway]:
     """A listening fake gateway."""
-    doorman = Doorman(limits)
-    shell = doorman.over_websocket if websocket else doorman.over_tcp
+    fake_gateway = FakeGateway(limits)
+    shell = fake_gateway.over_websocket if websocket else fake_gateway.over_tcp
     server = await asyncio.get_running_loop().create_server(shell, "127.0.0.1", 0)
-    doorman.port = server.sockets[0].getsockname()[1]
+    fake_gateway.port = server.sockets[0].getsockname()[1]
     try:
-        yield doorman
+        yield fake_gateway
     finally:
         server.close()
-        for connection in doorman.inside:
+        for connection in fake_gateway.inside:
             connection.connection_lost(None)
 
 
 @asynccontextmanager
-async def open_listeners(**settings: Any) -> AsyncIterator[tuple[Doorman, Listeners]]:
+async def open_listeners(**settings: Any) -> AsyncIterator[tuple[FakeGateway, Listeners]]:
     """A fake gateway behind real listeners, by default on free ports; cleans up on exit."""
     ports = {"port": 0, "tls_port": 0, "ws_port": 0, "wss_port": 0}
     config = GatewayConfig(node="gw1", kafka="none", **(ports | settings))
-    doorman = Doorman(ServerLimits(connect_timeout=config.connect_timeout))
+    fake_gateway = FakeGateway(ServerLimits(connect_timeout=config.connect_timeout))
     listeners = Listeners(
-        config, doorman.over_tcp, doorman.counters, config.max_packet_size, config.connection_rates
+        config, fake_gateway.over_tcp, fake_gateway.counters, config.max_packet_size, config.connection_rates
     )
     await listeners.open()
     try:
-        yield doorman, listeners
+        yield fake_gateway, listeners
     finally:
         listeners.close()
-        for connection in doorman.inside:
+        for connection in fake_gateway.inside:
             connection.disconnect(ReasonCode.SERVER_SHUTTING_DOWN)
 
 

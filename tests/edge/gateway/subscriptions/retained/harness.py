@@ -8,14 +8,14 @@ from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.mqtt import packets
 from telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator, settle
-from tests.edge.gateway.delivery.devices.client import PlayedConnection
+from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.links import FakeLink
 
 SUBSCRIBED_AT = 7
 """The offset of every subscription in its log."""
 
 
-class Client(PlayedConnection):
+class Client(FakeConnection):
     def __init__(self, receive_maximum=10):
         super().__init__(receive_maximum=receive_maximum)
         self.is_slow = self.is_kept = False

@@ -19,13 +19,13 @@ from identity.attempt import ConnectAttempt
 from identity.chain import Chain, Provider
 from identity.database import Database
 from telemetry.counters import Counters
-from tests.edge.gateway.sessions.test_clients import House
+from tests.edge.gateway.sessions.test_clients import Harness
 from tests.edge.mqtt.test_reading import read_all
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 
 
-class PlayedProvider:
+class FakeProvider:
     """Answers when the test wants it to."""
 
     name = "played"
@@ -72,7 +72,7 @@ class Quick:
         pass
 
 
-class PlayedSocket(asyncio.Transport):
+class FakeSocket(asyncio.Transport):
     """Keeps what is written to it."""
 
     def __init__(self) -> None:
@@ -101,7 +101,7 @@ class PlayedSocket(asyncio.Transport):
         return 0
 
 
-class Guarded(House):
+class Guarded(Harness):
     """A gateway's clients, behind its authenticator."""
 
     def __init__(self, *providers: Provider, database: Database | None = None, timeout: float = 30.0) -> None:
@@ -109,15 +109,15 @@ class Guarded(House):
         self.counters = Counters()
         self.dropped: list[Connection] = []
         self.over: dict[Connection, asyncio.Event] = {}
-        self.sockets: dict[Connection, PlayedSocket] = {}
+        self.sockets: dict[Connection, FakeSocket] = {}
         self.access = Access(
             Chain(providers), database, self.counters, timeout, self.clients.connect, self.dropped.append
         )
 
     def connect(self, client_id: str = "id", version: ProtocolVersion = V5, **fields: Any) -> Connection:
         """A client sends its CONNECT; what it is sent goes to a socket that the test reads."""
-        connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)  # type: ignore[arg-type] # House
-        socket = self.sockets[connection] = PlayedSocket()
+        connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)  # type: ignore[arg-type]
+        socket = self.sockets[connection] = FakeSocket()
         connection.connection_made(socket)
         connection.data_received(write_packet(Connect(client_id, version, **fields), version))
         return connection

@@ -25,7 +25,7 @@ from identity.errors import DatabaseUnavailableError
 from identity.rules import Permissions
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import UnauthorizedClients
-from tests.edge.gateway.access.house import V3_1_1, V5, Guarded, Quick, until
+from tests.edge.gateway.access.harness import V3_1_1, V5, Guarded, Quick, until
 
 UP = Rules(publish=("up/.*",), subscribe=("down/.*",))
 
@@ -59,9 +59,9 @@ class Watched(Guarded):
         return self.access
 
 
-async def look(house: Watched) -> None:
+async def look(harness: Watched) -> None:
     """Poll for changes once."""
-    watching = house.access._watching
+    watching = harness.access._watching
     assert watching is not None
     await watching.look()
 
@@ -71,32 +71,32 @@ def _permissions(connection: Connection) -> Permissions | None:
 
 
 async def test_changed_rules_apply_to_open_connections(database: Database) -> None:
-    house = Watched(database)
-    await house.started()
-    connection = await house.accept(will=Will("up/gone", b""))
+    harness = Watched(database)
+    await harness.started()
+    connection = await harness.accept(will=Will("up/gone", b""))
     assert connection.permissions is not None
     assert connection.permissions.publish("up/1") is not None
-    house.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
-    await look(house)
+    harness.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
+    await look(harness)
     assert connection.permissions.publish("up/1") is None
     assert connection.permissions.publish("else/1") is not None
     assert connection.will is None
-    assert house.dropped == [connection]
-    house.stored.change_rules({"all": lambda _: Rules()})
-    await look(house)
+    assert harness.dropped == [connection]
+    harness.stored.change_rules({"all": lambda _: Rules()})
+    await look(harness)
     assert _permissions(connection) is None
-    assert house.dropped == [connection]
-    await house.access.close()
+    assert harness.dropped == [connection]
+    await harness.access.close()
 
 
 async def test_removing_credentials_disconnects_their_client(database: Database) -> None:
-    house = Watched(database)
-    await house.started()
-    connection = await house.accept()
-    house.stored.remove("all")
-    await look(house)
-    assert await house.farewell(connection) == ReasonCode.NOT_AUTHORIZED
-    await house.access.close()
+    harness = Watched(database)
+    await harness.started()
+    connection = await harness.accept()
+    harness.stored.remove("all")
+    await look(harness)
+    assert await harness.farewell(connection) == ReasonCode.NOT_AUTHORIZED
+    await harness.access.close()
 
 
 @pytest.mark.parametrize(("version", "code"), [(V5, 0x8A), (V3_1_1, 5)])
@@ -107,81 +107,83 @@ async def test_removing_credentials_disconnects_their_client(database: Database)
 async def test_blocked_clients_are_disconnected_and_rejected(
     database: Database, block: Block, version: ProtocolVersion, code: int
 ) -> None:
-    house = Watched(database)
-    await house.started()
-    good = await house.accept("good")
-    bad = await house.accept("bad", user_name="eve")
-    house.blocks.put([block])
-    await look(house)
-    assert await house.farewell(bad) == ReasonCode.ADMINISTRATIVE_ACTION
-    assert house.state(good) is State.CONNECTED
-    again = house.connect("bad", version, user_name="eve")
-    assert await house.code(again) == code
-    house.blocks.remove(block)
-    await look(house)
-    await house.accept("bad", user_name="eve")
-    await house.access.close()
+    harness = Watched(database)
+    await harness.started()
+    good = await harness.accept("good")
+    bad = await harness.accept("bad", user_name="eve")
+    harness.blocks.put([block])
+    await look(harness)
+    assert await harness.farewell(bad) == ReasonCode.ADMINISTRATIVE_ACTION
+    assert harness.state(good) is State.CONNECTED
+    again = harness.connect("bad", version, user_name="eve")
+    assert await harness.code(again) == code
+    harness.blocks.remove(block)
+    await look(harness)
+    await harness.accept("bad", user_name="eve")
+    await harness.access.close()
 
 
 async def test_cached_rules_and_blocks_apply_during_a_database_outage(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Connections, rules and blocks stay in effect; changes are applied after the outage."""
-    house = Watched(database)
-    await house.started()
-    good = await house.accept("good")
-    house.blocks.put([Block(Subject.CLIENT_ID, "bad")])
-    await look(house)
-    house.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
+    harness = Watched(database)
+    await harness.started()
+    good = await harness.accept("good")
+    harness.blocks.put([Block(Subject.CLIENT_ID, "bad")])
+    await look(harness)
+    harness.stored.change_rules({"all": lambda rules: replace(rules, publish=("else/.*",))})
 
     def away(_: Database) -> None:
         raise DatabaseUnavailableError("sqlite://", "it is away")
 
     with monkeypatch.context() as inside:
         inside.setattr(Database, "read_connection", away)
-        await look(house)
-        assert house.state(good) is State.CONNECTED
+        await look(harness)
+        assert harness.state(good) is State.CONNECTED
         assert good.permissions is not None
         assert good.permissions.publish("up/1") is not None
-        assert await house.code(house.connect("bad", V5)) == 0x8A
-    await look(house)
+        assert await harness.code(harness.connect("bad", V5)) == 0x8A
+    await look(harness)
     assert _permissions(good).publish("up/1") is None  # type: ignore[union-attr]
-    await house.access.close()
+    await harness.access.close()
 
 
 async def test_rules_changed_during_authentication_apply(database: Database) -> None:
-    house = Watched(database)
-    await house.started()
+    harness = Watched(database)
+    await harness.started()
     waits = asyncio.Event()
-    stale = house.stored.get("all")
+    stale = harness.stored.get("all")
 
     class Slow(Quick):
         async def authenticate(self, attempt: ConnectAttempt) -> Success:  # noqa: ARG002
             await waits.wait()
             return Success(ClientType.DEVICE, stale.rules, "all", stale.id)
 
-    house.access._authenticator._chain._providers = (Slow(lambda _: Success(ClientType.DEVICE, Rules(), "")),)
-    connection = house.connect()
-    await until(lambda: len(house.access._authenticator._pending) == 1)
-    house.stored.change_rules({"all": lambda rules: replace(rules, publish=())})
-    await look(house)
+    harness.access._authenticator._chain._providers = (
+        Slow(lambda _: Success(ClientType.DEVICE, Rules(), "")),
+    )
+    connection = harness.connect()
+    await until(lambda: len(harness.access._authenticator._pending) == 1)
+    harness.stored.change_rules({"all": lambda rules: replace(rules, publish=())})
+    await look(harness)
     waits.set()
-    await until(lambda: house.words() == ["ConnectRequested"])
-    house.grant()
+    await until(lambda: harness.words() == ["ConnectRequested"])
+    harness.grant()
     assert connection.permissions is not None
     assert connection.permissions.publish("up/1") is not None  # as it was read
-    await look(house)
+    await look(harness)
     assert connection.permissions.publish("up/1") is None
-    await house.access.close()
+    await harness.access.close()
 
 
 async def test_rejected_clients_are_recorded(database: Database) -> None:
-    house = Watched(database)
-    house.blocks.put([Block(Subject.CLIENT_ID, "bad")])
-    await house.started()
+    harness = Watched(database)
+    harness.blocks.put([Block(Subject.CLIENT_ID, "bad")])
+    await harness.started()
     for _ in range(3):
-        house.connect("bad", user_name="eve", password=b"secret")
-    await house.access.close()
+        harness.connect("bad", user_name="eve", password=b"secret")
+    await harness.access.close()
     reopened = UnauthorizedClients(database)
     [line] = reopened.list()
     assert (line.client_id, line.username, line.attempts) == ("bad", "eve", 3)
