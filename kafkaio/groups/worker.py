@@ -8,6 +8,7 @@ waiting for the old ids to expire and then rebalancing.
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
 import uuid
@@ -34,12 +35,17 @@ _SLOW = 1.0  # seconds after which polling continues alongside a batch
 _STUCK = 60.0  # seconds without a commit after which polling stops, so that other members take over
 _HANDOVER = 10.0  # seconds that a revocation waits for the running batch; below max.poll.interval.ms
 _LEAVE = 4.0  # seconds to leave the group; a new group's first rebalance takes 3 s by default
+_JOIN_POLL_INTERVALS = 2  # how long to wait for an assignment; a rebalance takes at most one
 _MEMBERSHIP, _BATCH = "membership", "batch"
 _SETTINGS = {
     "coordinator.query.interval.ms": 2_000,  # a frozen coordinator sends no error that would prompt a query
     "fetch.queue.backoff.ms": 10,
     "fetch.wait.max.ms": 300,  # a partition that has just loaded waits for the fetch in flight
 }
+
+
+class _JoinTimeoutError(KafkaNotReadyError):
+    """A consumer without partitions has not joined its group in time."""
 
 
 class GroupWorker(Generic[State]):
@@ -77,15 +83,20 @@ class GroupWorker(Generic[State]):
             self._after = None
         settings = group_settings(spec.group, spec.client_id, spec.session_timeout_ms) | _SETTINGS
         settings["enable.partition.eof"] = spec.with_ends
+        poll_interval = settings["max.poll.interval.ms"] / 1000
         while not self.stopping.wait(self._stalls.backoff(_MEMBERSHIP)):
             settings.setdefault("group.instance.id", uuid.uuid4().hex)
             try:
                 with closing(new_consumer(spec.kafka, settings, logged=True)) as consumer:
-                    _Member(spec, self._role, consumer, self._stalls).run(self.stopping, self.loaded)
+                    member = _Member(
+                        spec, self._role, consumer, self._stalls, _JOIN_POLL_INTERVALS * poll_interval
+                    )
+                    member.run(self.stopping, self.loaded)
             except Exception as error:
                 # A join that is retried during a failover can fence itself. Rejoining as the same instance saves
                 # waiting for it to expire. librdkafka reports the original error only as text.
-                if KafkaError(KafkaError.FENCED_INSTANCE_ID).str() not in str(error):
+                is_fenced = KafkaError(KafkaError.FENCED_INSTANCE_ID).str() in str(error)
+                if not is_fenced and not isinstance(error, _JoinTimeoutError):
                     del settings["group.instance.id"]
                 self._stalls.failed([_MEMBERSHIP], f"left the group {spec.group}", error)
                 self._role.rebalanced(is_lost=True)
@@ -94,12 +105,16 @@ class GroupWorker(Generic[State]):
 class _Member(Generic[State]):
     """The life of one consumer."""
 
-    def __init__(self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls) -> None:
+    def __init__(
+        self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls, join_timeout: float
+    ) -> None:
         self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
         self._assignment = Assignment(spec, role, consumer, stalls)
         self._processor = ThreadPoolExecutor(1, f"{spec.name} batch")
         self._processing: Future[None] | None = None
         self._has_joined = False
+        self._join_timeout, self._join_deadline = join_timeout, math.inf
+        self._is_rebalancing = False
 
     def run(self, stopping: threading.Event, loaded: threading.Event) -> None:
         self._await_assignment()
@@ -111,6 +126,7 @@ class _Member(Generic[State]):
                 if self._has_joined and self._assignment.is_settled:
                     loaded.set()
                 self._step()
+                self._check_joined()
         finally:
             self._processor.shutdown()
             self._assignment.close()
@@ -178,7 +194,16 @@ class _Member(Generic[State]):
         while consumer.memberid() and time.monotonic() < deadline:
             self._poll(_TICK)
 
-    def _await_assignment(self) -> None:
+    def _check_joined(self) -> None:
+        """After a broker has stalled, librdkafka can stay outside the group forever without reporting an error."""
+        if time.monotonic() < self._join_deadline:
+            return
+        # As the same instance, it would not repeat the second half of an interrupted rebalance.
+        error = KafkaNotReadyError if self._is_rebalancing else _JoinTimeoutError
+        raise error(f"no assignment within {self._join_timeout:.0f} s")
+
+    def _await_assignment(self, *, is_rebalancing: bool = False) -> None:
+        self._join_deadline, self._is_rebalancing = time.monotonic() + self._join_timeout, is_rebalancing
         self._stalls.begin(_MEMBERSHIP, f"cannot join the group {self._spec.group} on {self._spec.topic}")
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
@@ -186,7 +211,7 @@ class _Member(Generic[State]):
         consumer.incremental_assign([TopicPartition(one.topic, one.partition, 0) for one in partitions])
         consumer.pause(partitions)
         self._assignment.add(one.partition for one in partitions)
-        self._has_joined = True
+        self._has_joined, self._join_deadline = True, math.inf
         self._stalls.end(_MEMBERSHIP)
         self._role.rebalanced(is_lost=False)
 
@@ -194,7 +219,7 @@ class _Member(Generic[State]):
         if self._processing is not None:
             wait([self._processing], _HANDOVER)  # nothing fences what a batch writes outside its transaction
         self._assignment.remove(one.partition for one in partitions)
-        self._await_assignment()
+        self._await_assignment(is_rebalancing=True)
 
     def _lost(self, _consumer: Consumer, partitions: list[TopicPartition]) -> None:
         self._assignment.remove(one.partition for one in partitions)

@@ -10,7 +10,7 @@ from contracts.kafka_topics import KafkaTopic
 from kafkaio import TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.errors import KafkaNotReadyError
-from kafkaio.groups import assignment, members, stalls
+from kafkaio.groups import assignment, members, stalls, worker
 from kafkaio.groups.members import GroupDescriber
 from kafkaio.groups.role import GroupSpec, Role
 from kafkaio.groups.worker import GroupWorker
@@ -127,6 +127,42 @@ async def test_a_blocked_batch_is_reported_and_rebalances_are_still_served(group
     group.release.set()
     await eventually(lambda: first.values == [b"1", b"2"], "each record once")
     await eventually(lambda: first.worker.failure() is None, "the recovery")
+
+
+class StuckConsumer:
+    """Reports some rebalance events, and then never joins the group."""
+
+    def __init__(self, consumer, events):
+        self._consumer, self._events = consumer, events
+
+    def subscribe(self, _topics, **callbacks):
+        for event in self._events:
+            callbacks[event](self._consumer, [])
+
+    def __getattr__(self, name):
+        return getattr(self._consumer, name)
+
+
+@pytest.mark.parametrize(
+    ("events", "keeps_id"),
+    [((), True), (("on_assign", "on_lost"), True), (("on_assign", "on_revoke"), False)],
+)
+async def test_a_consumer_that_never_joins_is_replaced(group, monkeypatch, events, keeps_id):
+    instances, create = [], worker.new_consumer
+
+    def stuck_once(kafka, settings, **options):
+        instances.append(settings["group.instance.id"])
+        is_first = len(instances) == 1
+        monkeypatch.setattr(worker, "_JOIN_POLL_INTERVALS", 0 if is_first else 2)
+        consumer = create(kafka, settings, **options)
+        return StuckConsumer(consumer, events) if is_first else consumer
+
+    monkeypatch.setattr(worker, "new_consumer", stuck_once)
+    group.create(1)
+    collector = group.join()
+    group.write(b"1")
+    await eventually(lambda: collector.values == [b"1"], "the record")
+    assert (instances[1] == instances[0]) == keeps_id
 
 
 async def test_a_failed_batch_reloads_only_its_partition(group):

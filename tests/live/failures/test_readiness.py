@@ -34,8 +34,10 @@ def failing(stack: Stack, part: str) -> set[str]:
 
 
 def until(is_so: Callable[[], bool]) -> None:
-    """Poll until the condition holds."""
+    """Poll until the condition holds. It has its own deadline, because the test's does not cover the teardown."""
+    deadline = time.monotonic() + 240
     while not _is_so_now(is_so):
+        assert time.monotonic() < deadline, "the health checks did not reach the expected state"
         time.sleep(0.2)
 
 
