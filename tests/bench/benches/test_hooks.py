@@ -19,6 +19,6 @@ def test_benchmark_hook_configurations_are_valid(tmp_path: Path) -> None:
         (0, 0, 1),
     ]
     [function] = found[1].transformations
-    assert load_function(str(function.function), function.place) is with_site
+    assert load_function(str(function.function), function.location) is with_site
     [lookup] = found[1].lookups
     assert len(Path(str(lookup.path)).read_text().splitlines()) == 50

@@ -32,12 +32,12 @@ async def test_an_applications_packet_id_is_reused_only_after_pubcomp_is_durable
     here.take(FIRST, SECOND, qos=2)
     assert here.sent() == [(FIRST, False)]
     here.answer(PubRec(ID))
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     here.told.pop()[1](Result())
     assert here.client.packets() == [PubRel(ID)]
     here.answer(PubComp(ID))
     assert here.sent() == []
-    here.reporting.settle(here.feed)
+    here.progress_reporter.settle(here.feed)
     here.told.pop()[1](result)
     assert here.sent() == sent
 
