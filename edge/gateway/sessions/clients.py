@@ -226,6 +226,7 @@ class Clients:
                 authentication_data=connection.authentication_data,
                 session_expiry_interval=handle.expiry if is_shortened else None,  # [MQTT-3.2.2-21]
             ),
+            now=self._loop.time(),
         )
         connection.accepted()
 

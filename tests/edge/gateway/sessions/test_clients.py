@@ -531,3 +531,14 @@ async def test_an_administrative_disconnect_carries_its_reason() -> None:
     [told] = read_all(connection.core.data_to_send(), V5)
     assert told == Disconnect(ReasonCode.ADMINISTRATIVE_ACTION)
     assert harness.words() == ["ConnectionEnded"]
+
+
+async def test_the_keep_alive_starts_at_the_connack(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client need not ping while it waits for a slow grant."""
+    harness, loop = Harness(), asyncio.get_running_loop()
+    connection = harness.connect(keep_alive=5)
+    granted_at = loop.time() + 20
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "time", lambda: granted_at)
+        harness.grant()
+    assert connection.core.deadline() == granted_at + 7.5
