@@ -152,7 +152,7 @@ def summary(view: StateView) -> RouterSummary:
 
 
 def router_state(state: RouterState, seen: Seen) -> str:
-    """The router's reported state, or `UNRESPONSIVE` if it is unresponsive."""
+    """The router's reported state, or `UNRESPONSIVE` if it has stopped reporting."""
     return UNRESPONSIVE if seen.liveness == UNRESPONSIVE else state.state
 
 

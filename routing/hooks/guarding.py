@@ -43,7 +43,7 @@ def guarded(before: DataFrame, after: DataFrame, location: str) -> DataFrame:
     Args:
         before: The hook's input.
         after: Its output.
-        location: Its location, for errors.
+        location: Where the hook is defined, for errors.
 
     Raises:
         HooksError: The plan has an unsupported operator or expression.
