@@ -52,7 +52,8 @@ class CoordinatorSection(Section):
     """Settings of APPLICATION topics, `name:value;name:value`. Retention defaults to 7 days; `max.message.bytes` is
     never below what the router writes."""
     app_removal_delay: Annotated[float, Field(ge=0), Env("SLUICEMQ_APP_REMOVAL_DELAY_SEC")] = 600.0
-    """Seconds that an APPLICATION's topic outlives its session. Keep it well above the router's `--batch-seconds`."""
+    """Seconds that an APPLICATION's topic outlives its session, and after which an ended DEVICE session's queue is
+    cleared again. Keep it well above the router's `--batch-seconds`."""
     share_strategy: str = "round_robin"
     """How a shared subscription chooses a member. Use the same on all coordinators."""
     share_strategies: Annotated[str, Env(separator=";")] = ""

@@ -78,7 +78,7 @@ from coordinator.sessions.effects import (
 )
 from coordinator.sessions.late_events import is_superseded, restored
 from coordinator.sessions.quotas import Quotas, is_counted_application
-from coordinator.sessions.removals import Removals
+from coordinator.sessions.removals import Leftovers, Removals
 from coordinator.sessions.wills import StoredWills
 
 QUOTA_EXCEEDED = 0x97
@@ -120,6 +120,7 @@ class Ownership:
         self._wills = StoredWills()
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
+        self._leftovers = Leftovers(removal_delay_ms)
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -311,12 +312,15 @@ class Ownership:
     def next_deadline_ms(self) -> int | None:
         """When `expire` may have something to do; None for never."""
         deadlines = [self._expiries[0][0]] if self._expiries else []
-        others = (self.removals.next_deadline_ms, self._wills.next_deadline_ms)
+        others = (one.next_deadline_ms for one in (self.removals, self._leftovers, self._wills))
         return min([*deadlines, *(at for at in others if at is not None)], default=None)
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
-        """End up to `most` expired sessions, oldest first; also publish due wills and remove due topics."""
+        """End up to `most` expired sessions, oldest first; also publish due wills and delete what is due."""
         effects: list[Effect] = [*self.removals.due(now_ms), *self._wills.due(now_ms, most, MOST_WILL_BYTES)]
+        for client_id in self._leftovers.due(now_ms, most):
+            if (session := self._sessions.get(client_id)) is None or not session.is_persistent:
+                effects.append(Clear(client_id))
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
             if len(effects) >= MOST_EFFECTS:
@@ -489,6 +493,7 @@ class Ownership:
             yield self.removals.queue(client_id, now_ms)
         elif session.is_persistent:
             yield Release(client_id, shared, sent) if shared else Clear(client_id)
+            self._leftovers.queue(client_id, now_ms)
         yield self._store(client_id, None)
 
     def _is_of_session(self, client_id: str, connection: str) -> bool:

@@ -1,11 +1,12 @@
-"""Schedules the deletion of applications' Kafka topics. Pure.
+"""Schedules the deletion of what the router writes for a session after its end. Pure.
 
-It is delayed because the router's table may still name the topic, and the client may return.
+It is delayed because the router's table may still have the session's routes, and the client may return.
 """
 
 from __future__ import annotations
 
 import heapq
+from collections import OrderedDict
 from collections.abc import Iterator
 
 from coordinator.sessions.effects import RemoveTopic, StoreRemoval
@@ -57,3 +58,30 @@ class Removals:
                 self.put(client_id, None)
                 yield RemoveTopic(client_id)
                 yield StoreRemoval(client_id, None)
+
+
+class Leftovers:
+    """The DEVICEs whose queues are to be cleared a second time.
+
+    They are not stored: after a change of owner, the store's retention deletes these messages.
+    """
+
+    def __init__(self, delay_ms: int) -> None:
+        self._delay_ms = delay_ms
+        self._due: OrderedDict[str, int] = OrderedDict()
+
+    def queue(self, client_id: str, now_ms: int) -> None:
+        """Schedule a client whose session has ended."""
+        self._due[client_id] = now_ms + self._delay_ms
+        self._due.move_to_end(client_id)
+
+    @property
+    def next_deadline_ms(self) -> int | None:
+        """The earliest time to call `due`; None if nothing is scheduled."""
+        return next(iter(self._due.values()), None)
+
+    def due(self, now_ms: int, most: int) -> Iterator[str]:
+        """Take up to `most` due client ids, oldest first."""
+        while most and (at_ms := self.next_deadline_ms) is not None and at_ms <= now_ms:
+            most -= 1
+            yield self._due.popitem(last=False)[0]

@@ -339,7 +339,7 @@ def test_a_session_expires_by_itself_and_once() -> None:
     assert ownership.expire(60_999) == []
     assert said(ownership.expire(61_000)) == ["unsubscribe f", "clear"]
     assert len(ownership) == 0
-    assert not ownership.next_deadline_ms
+    assert ownership.expire(600_000) == []
 
 
 def test_a_session_that_is_overdue_is_not_resumed() -> None:
@@ -656,3 +656,19 @@ def test_large_sessions_end_in_separate_steps(monkeypatch, is_lost):
         effects = ownership.lose(("gw1", "gw1-boot"), 0) if is_lost else ownership.expire(2_000)
         assert sum(isinstance(effect, Unsubscribe) for effect in effects) == 10
         assert len(ownership) == left
+
+
+def test_an_ended_sessions_queue_is_cleared_again_once_the_router_has_dropped_its_routes() -> None:
+    ownership, _ = run(connect("a", expiry=5), ended("a", expiry=5), now_ms=0)
+    assert Clear(ID) in ownership.expire(5_000)
+    assert ownership.next_deadline_ms == 605_000
+    assert ownership.expire(604_999) == []
+    assert ownership.expire(605_000) == [Clear(ID)]
+    assert ownership.next_deadline_ms is None
+
+
+@pytest.mark.parametrize(("expiry", "effects"), [(0, [Clear(ID)]), (NEVER, [])], ids=["clean", "persistent"])
+def test_the_second_clearing_spares_a_new_persistent_session(expiry: int, effects: list[Effect]) -> None:
+    ownership, _ = run(connect("a", expiry=5), ended("a", expiry=5), now_ms=0)
+    ownership.apply(ID, connect("b", expiry=expiry, clean=True), 1_000)
+    assert ownership.expire(601_000) == effects
