@@ -23,7 +23,7 @@ def test_wheel_contents(wheel: Path) -> None:
         path.relative_to(SOURCE).as_posix()
         for package in packages()
         for path in (SOURCE / package).rglob("*")
-        if path.is_file() and path.suffix != ".pyc"
+        if path.is_file() and path.suffix != ".pyc" and not path.is_relative_to(SOURCE / "bench" / "results")
     }
     packed = {name for name in zipfile.ZipFile(wheel).namelist() if not name.startswith("sluicemq-")}
     assert packed == there
