@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from admin.errors import AdminError, KafkaUnavailableError, UsageError
-from kafkaio.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
 from kafkaio.topics import TopicRejectedError
+from sluicemq.kafka.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
 
 
 @contextmanager

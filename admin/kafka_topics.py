@@ -8,14 +8,7 @@ from dataclasses import dataclass, replace
 
 from admin.errors import AdminError
 from admin.kafka_errors import admin_errors
-from contracts.kafka_topics import (
-    MAX_PACKET_BYTES,
-    MIN_IN_SYNC,
-    SAFE_IN_SYNC,
-    SAFE_REPLICATION,
-    KafkaTopic,
-    KafkaTopics,
-)
+from contracts.kafka_topics import MIN_IN_SYNC, SAFE_IN_SYNC, SAFE_REPLICATION, KafkaTopic, KafkaTopics
 from contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
@@ -25,6 +18,7 @@ from contracts.topic_overrides import TopicOverrides
 from kafkaio import Kafka
 from kafkaio.topic_admin import TopicAdmin, TopicState
 from kafkaio.topics import configured_overrides, create_topics
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 SECONDS_TO_ANSWER = 15
 """How long to try to reach Kafka."""

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 from admin.errors import AdminError
 from admin.kafka_topics import AUTOMATIC, TopicAdministration
 from contracts.application_shares import filter_of
-from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, parse_topic_properties
 from contracts.shared_record import is_group
-from contracts.topics import canonical_filter, validate_filter
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.topics import canonical_filter, validate_filter
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions

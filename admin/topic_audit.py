@@ -6,10 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from admin.kafka_topics import Difference, compare
-from contracts.errors import ContractError
 from contracts.kafka_topics import (
     MARKER_TOPICS,
-    MAX_PACKET_BYTES,
     MIN_IN_SYNC,
     SAFE_IN_SYNC,
     SAFE_REPLICATION,
@@ -24,6 +22,8 @@ from contracts.record_sizes import (
 )
 from contracts.topic_overrides import TopicOverrides
 from kafkaio.topic_admin import TopicState
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 DEFAULT_PARTITIONS = 4
 """Partitions of `tbmq.msg.all` in a new cluster."""

@@ -9,13 +9,13 @@ from typing import Any
 
 from admin.errors import KafkaUnavailableError
 from contracts import trace_record
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import TraceSwitch
 from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import follow
 from kafkaio.clients import new_producer
 from kafkaio.offsets import Offsets
+from sluicemq.formats.errors import RecordError
 
 _TIMEOUT_SECONDS = 15.0
 

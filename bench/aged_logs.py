@@ -20,15 +20,15 @@ from contracts import (
     state_record,
     subscription_record,
 )
-from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.partitioner import partition_of
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import PublishRecord
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, TopicPartition
 from kafkaio.clients import new_consumer, new_producer
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.message_table import PROBE_KEY
 
 UPDATES = 100
 """Records per device in the session, subscription and retained topics."""

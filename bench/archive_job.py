@@ -15,11 +15,10 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
-from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from sinks.archive.job import OFFSETS_PER_BATCH, SPARK_SETTINGS, Settings, supervised
-from sinks.archive.records import RAW_COLUMNS
 from sinks.log import log_ends, stream_log
+from sluicemq.formats.archive import DELTA_SETTINGS, RAW_COLUMNS, ArchiveFormat
 
 
 def copy(spark: SparkSession, bootstrap: str, topic: str, directory: Path) -> float:

@@ -17,12 +17,12 @@ from pyspark.sql import DataFrame, SparkSession
 from bench.jvm import SizeWatch, live_heap_bytes
 from bench.processes import resident_bytes
 from contracts.kafka_topics import KafkaTopics
-from routing.moments import encode_offsets
 from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
 from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
-from routing.transforms.messages import read_messages
+from sluicemq.columns.messages import read_messages
+from sluicemq.formats.moments import encode_offsets
 
 INTO = "bench-replayed"
 _SECONDS_BETWEEN = 1.0

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from configuration.errors import ConfigurationError
-from contracts.text_files import TextFileError, read_text
+from sluicemq.formats.text_files import TextFileError, read_text
 
 FILE_VARIABLE = "SLUICEMQ_CONFIG"
 FILE_HELP = "TOML file with settings; flags and environment variables override it."

@@ -11,8 +11,8 @@ import hashlib
 import re
 from dataclasses import dataclass, field
 
-from contracts.errors import RecordError
 from contracts.routed_record import is_of_rule
+from sluicemq.formats.errors import RecordError
 
 TARGET_PATTERN = r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*"
 """Matches a whole target. Also used as a Java regular expression."""

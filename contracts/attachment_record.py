@@ -6,8 +6,8 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.kafka_topics import NODE_ID_PATTERN
 from contracts.link.forwarding import Command
+from sluicemq.formats.message_topics import NODE_ID_PATTERN
 
 
 class StreamUpdate(msgspec.Struct, frozen=True, array_like=True):

@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from contracts import typed_json
-from contracts.errors import RecordError
 from contracts.wall_clock import epoch_ms
+from sluicemq.formats.errors import RecordError
 
 KEY_PREFIX = b"setting/"
 STORE = "SLUICEMQ_STORE"

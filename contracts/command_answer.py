@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from contracts import json_text
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 DONE, NO_SESSION, NOT_CONNECTED, MOVED = "done", "no_session", "not_connected", "moved"
 """Outcomes: completed or in progress; no such session; no connection to close; the client connected or disconnected

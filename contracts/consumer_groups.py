@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 
 def group_name(role: str, prefix: str) -> str:

@@ -10,13 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from contracts import headers as h
-from contracts.errors import RecordError, TopicError
-from contracts.topics import validate_topic
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.topics import DELAYED_PREFIX, MAX_DELAY, validate_topic
 
-DELAYED_PREFIX = "$delayed/"
-MAX_DELAY = 4_294_967
-"""The longest delay in seconds, about 49 days."""
 DUE_AT = "due-at"
 """When it is to be published, ms since 1970."""
 

@@ -1,18 +1,3 @@
-"""Errors of the contracts.
+"""The released name of `sluicemq.formats.errors`."""
 
-ContractError (a ValueError)
-├── TopicError    a topic, filter or share name breaks the grammar
-└── RecordError   a Kafka record is not of the documented form
-"""
-
-
-class ContractError(ValueError):
-    """A value violates a contract. The message says what to change."""
-
-
-class TopicError(ContractError):
-    """A topic name or filter breaks the grammar of MQTT 5.0, section 4.7."""
-
-
-class RecordError(ContractError):
-    """A record read from Kafka is not of the documented form (docs/kafka-format.md)."""
+from sluicemq.formats.errors import *  # noqa: F403

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from contracts import headers as h
 from contracts import json_text
-from contracts.errors import RecordError
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 CONNECTIONS_NOW = "connections_now"
 """Connected clients."""

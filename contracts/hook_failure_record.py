@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 
 class HookFailure(msgspec.Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""The Kafka topics: names, partitions and settings. No other module spells out a topic name.
+"""The Kafka topics: names, partitions and settings. Only this module and `MessageTopics` spell out a name.
 
 The names follow TBMQ, so that its operators recognize them. The prefix is configurable.
 """
@@ -13,24 +13,18 @@ from dataclasses import dataclass, field
 
 from contracts import router_record
 from contracts.application_shares import share_target
-from contracts.errors import ContractError, TopicError
-from contracts.topics import parse_share
+from sluicemq.formats.errors import ContractError, TopicError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX as DEFAULT_PREFIX
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES as MAX_PACKET_BYTES
+from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES as MAX_PUBLISH_RECORD_BYTES
+from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES as MAX_ROUTED_RECORD_BYTES
+from sluicemq.formats.message_topics import NODE_ID_PATTERN as NODE_ID_PATTERN
+from sluicemq.formats.message_topics import MessageTopics
+from sluicemq.formats.topics import parse_share
 
-DEFAULT_PREFIX = "tbmq"
-MAX_PACKET_BYTES = 1 << 20
-"""The default packet limit. The sizes below suit it; contracts.record_sizes raises them for a higher one."""
-MAX_PUBLISH_RECORD_BYTES = 2 << 20
-"""`max.message.bytes` of `tbmq.msg.all`: a packet, its headers, and the in-band routes."""
-MAX_ROUTED_RECORD_BYTES = 3 << 20
-"""The same for routed records, which add a filter (up to 64 KiB) and an id. It is larger, so that every accepted
-record fits the topics that it is routed to (I11).
-"""
 MAX_SESSION_RECORD_BYTES = 3 << 20
 """The same for session events and their answers, which may name all filters of a SUBSCRIBE packet, or of a session."""
 
-# Kafka allows 249 characters: a prefix of up to 100, the names below of up to 31, and a node id of up to 100.
-NODE_ID_PATTERN = r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}"
-"""Matches a whole node id. Also used as a Java regular expression."""
 _NODE_ID = re.compile(NODE_ID_PATTERN)
 _PLAIN_CLIENT_ID = re.compile(r"[A-Za-z0-9]{1,100}")
 _HASH_PREFIX = "id-"  # holds a character that no plain client id has
@@ -73,19 +67,8 @@ class KafkaTopic:
 
 
 @dataclass(frozen=True)
-class KafkaTopics:
+class KafkaTopics(MessageTopics):
     """All names under one prefix, and the settings of each topic."""
-
-    prefix: str = DEFAULT_PREFIX
-
-    def __post_init__(self) -> None:
-        if not _NODE_ID.fullmatch(self.prefix):
-            raise ContractError(f"Kafka topic prefix {self.prefix!r}: use letters, digits, _ and - only")
-
-    @property
-    def publishes(self) -> str:
-        """All published messages: the router's input."""
-        return f"{self.prefix}.msg.all"
 
     @property
     def subscriptions(self) -> str:
@@ -116,11 +99,6 @@ class KafkaTopics:
     def attachments(self) -> str:
         """Which node wants which client's records of `persisted`; partitioned like it."""
         return f"{self.prefix}.client.attachments"
-
-    @property
-    def inbox(self) -> str:
-        """Messages from any Kafka producer, which a coordinator publishes like a client's."""
-        return f"{self.prefix}.msg.inbox"
 
     @property
     def edges(self) -> str:

@@ -12,10 +12,9 @@ import zlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.errors import ContractError, RecordError, TopicError
 from contracts.partitioner import partition_of
-from contracts.topics import EXCLUSIVE_PREFIX, parse_share, validate_filter
+from sluicemq.formats.errors import ContractError, RecordError, TopicError
+from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, parse_share, validate_filter
 
 SPARKPLUG = "spBv1.0/{group}/+/{node}/#"
 """A Sparkplug B edge node numbers its own messages and those of its devices in one sequence."""

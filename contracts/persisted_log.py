@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 from contracts import json_text
-from contracts.errors import RecordError
 from contracts.persisted_record import Event, EventKind, Message
 from contracts.retained_record import is_copy
-from contracts.topics import SHARE_PREFIX
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import SHARE_PREFIX
 
 T = TypeVar("T")
 _NO_GROUP = ""  # represents all of a client's non-shared filters

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from contracts import headers as h
 from contracts import json_text
-from contracts.errors import RecordError
 from contracts.routed_record import decode_route
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 EVENT = "event"
 """First header of an event; its value is the kind."""

@@ -12,15 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from contracts import headers as h
 from contracts.partitioner import partition_of
 from contracts.publish_record import QOS_HEADERS, RouteHit, routes_header
 from contracts.route_table import APP, APPSHARE, DEVICE, SHARE
 from contracts.routed_record import decode_route
-from contracts.topics import SHARE_PREFIX
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import PROBE_KEY as PROBE_KEY
+from sluicemq.formats.topics import SHARE_PREFIX
 
-PROBE_KEY = "\0probe"
-"""Key of a probe in `tbmq.msg.all`, and route key of the rows that answer it."""
 _ANSWERED = PROBE_KEY.encode()
 PROBE_KIND = "probe"
 """The route kind of those rows."""

@@ -11,13 +11,11 @@ from dataclasses import dataclass
 from functools import lru_cache
 from json.encoder import encode_basestring
 
-from contracts import headers as h
 from contracts import json_text
-from contracts.errors import RecordError
 from contracts.routed_record import ROUTED_HEADERS
-
-ROUTES_DDL = "array<struct<filter:string,kind:string,node:string>>"
-"""Schema of the `routes` header's JSON, as Spark's from_json takes it."""
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.message_table import ROUTES_DDL as ROUTES_DDL
 
 # Precomputed for the hot path.
 QOS_HEADERS = tuple((h.QOS, str(qos).encode()) for qos in range(3))

@@ -9,20 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from contracts.kafka_topics import (
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
+from sluicemq.formats.message_topics import LARGEST_PACKET_BYTES as LARGEST_PACKET_BYTES
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES as LARGEST_RECORD_BYTES
+from sluicemq.formats.message_topics import (
     MAX_PACKET_BYTES,
     MAX_PUBLISH_RECORD_BYTES,
     MAX_ROUTED_RECORD_BYTES,
-    KafkaTopic,
-    KafkaTopics,
 )
 
 RECORD_LIMIT, SEGMENT_LIMIT = "max.message.bytes", "segment.bytes"
 """Kafka rejects a record that exceeds either of these topic settings."""
-LARGEST_PACKET_BYTES = 16 << 20
-"""The highest packet limit that can be configured."""
-LARGEST_RECORD_BYTES = MAX_ROUTED_RECORD_BYTES + LARGEST_PACKET_BYTES - MAX_PACKET_BYTES
-"""The limit of routed records at that packet limit."""
 ENVELOPE_BYTES = 256 << 10
 """What a record may add to its packet: the client id, a topic that was sent as an alias, and header names."""
 

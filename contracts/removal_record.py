@@ -6,9 +6,9 @@ that of the client's session.
 
 from __future__ import annotations
 
-from contracts import headers as h
 from contracts import json_text
-from contracts.errors import RecordError
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 
 def encode(due_at_ms: int) -> bytes:

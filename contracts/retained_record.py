@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from contracts import headers as h
 from contracts import publish_record
-from contracts.errors import RecordError, TopicError
 from contracts.publish_record import PublishRecord
 from contracts.routed_record import ROUTED_HEADERS, decode_id, encode_id
-from contracts.topics import validate_topic
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.topics import validate_topic
 
 SUBSCRIPTIONS_READ = "subscriptions-read"
 """Header: the publishing node's offsets in the subscription log at the time of the publish. A subscription at or after

@@ -8,7 +8,7 @@ DEVICE, through its own Kafka topic for an APPLICATION. A share group gets one r
 from __future__ import annotations
 
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND, SubscriptionRecord
-from contracts.topics import is_exclusive
+from sluicemq.formats.topics import is_exclusive
 
 NODE = "node"
 """To a gateway, at any QoS: it has a subscriber whose messages are not persisted."""
@@ -36,7 +36,7 @@ ROUTES_TABLE_DDL = (
 """One row per (filter, kind, target).
 
 * `route_key`: the filter without share prefix; joined against a topic's candidate keys.
-* `shape`: the filter's shape as `contracts.topics.Shape.text`; null where it has no wildcard.
+* `shape`: the filter's shape as `sluicemq.formats.topics.Shape.text`; null where it has no wildcard.
 * `kind`: `node`, `node0`, `device`, `app`, `share` or `appshare`, or `probe` for the row that answers probes.
   Where a filter has a `node` row for a gateway it has no `node0` row for it.
 * `node`: the target: a node id, for the kind `device` a client id, for `app` and `appshare` the end of a Kafka topic's

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from contracts import headers as h
-from contracts.errors import RecordError
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 TOPIC = "topic"
 ROUTED_HEADERS = (TOPIC, h.ID, h.FILTER)

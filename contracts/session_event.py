@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
-from contracts.errors import ContractError, RecordError
-from contracts.headers import Headers
 from contracts.kafka_topics import validate_node
-from contracts.topics import validate_filter
 from contracts.will_record import Will
+from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.topics import validate_filter
 
 NEVER = 0xFFFF_FFFF
 """The expiry of a session that ends only by a clean start."""

@@ -19,8 +19,6 @@ from typing import Any
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
-from contracts.errors import ContractError, RecordError
-from contracts.headers import Headers
 from contracts.session_event import (
     NEVER,
     ConnectRequested,
@@ -31,6 +29,8 @@ from contracts.session_event import (
 )
 from contracts.subscription_record import SEPARATOR
 from contracts.will_record import Will
+from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.headers import Headers
 
 CONNECTED, LINGERING, OFFLINE = "connected", "lingering", "offline"
 """Session states: connected; disconnected while the node still delays its will; disconnected."""

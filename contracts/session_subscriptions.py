@@ -8,7 +8,7 @@ from contracts.application_shares import share_target
 from contracts.kafka_topics import application_suffix
 from contracts.session_event import Subscription
 from contracts.subscription_record import APPLICATION_KIND, SubscriptionRecord
-from contracts.topics import EXCLUSIVE_PREFIX, parse_exclusive, parse_share
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, parse_exclusive, parse_share
 
 _PART = 256 << 10  # estimated bytes in one record; six times as many (JSON's longest escape) still fit
 _OPTIONS = 150  # bytes of a subscription's JSON without its filter and floors

@@ -12,7 +12,7 @@ from enum import StrEnum
 from hashlib import blake2b
 from typing import Protocol, TypeVar
 
-from contracts.topics import parse_share
+from sluicemq.formats.topics import parse_share
 
 
 class StrategyName(StrEnum):

@@ -17,13 +17,13 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from contracts import headers as h
 from contracts import json_text, publish_record
-from contracts.errors import RecordError
 from contracts.persisted_log import Repeats
 from contracts.routed_record import ROUTED_HEADERS, encode_id, is_of_rule
 from contracts.share_strategies import Origin
-from contracts.topics import SHARE_PREFIX
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import SHARE_PREFIX
 
 SOURCES = 1_000_000
 """The first source partition of dispatchers; above any real partition number."""

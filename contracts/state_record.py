@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from math import ceil
 
-from contracts import headers as h
 from contracts import typed_json
-from contracts.errors import ContractError, RecordError
 from contracts.kafka_topics import validate_node
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import ContractError, RecordError
 
 ROUTER_KEY = b"router"
 """The active router repeats its record under this key, the only one that versions without standbys use."""

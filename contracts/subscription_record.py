@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from contracts import json_text
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 SEPARATOR = "\0"
 NODE_KIND = "node"

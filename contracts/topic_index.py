@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 
 from pyroaring import BitMap
 
-from contracts.topics import matches
+from sluicemq.formats.topics import matches
 
 T = TypeVar("T")
 

@@ -6,7 +6,6 @@ import re
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
-from contracts.errors import ContractError
 from contracts.kafka_topics import (
     MARKER_RETENTION_MS,
     MARKER_TOPICS,
@@ -14,6 +13,7 @@ from contracts.kafka_topics import (
     TOMBSTONE_RETENTION_MS,
     KafkaTopic,
 )
+from sluicemq.formats.errors import ContractError
 
 OVERRIDES_VARIABLE = "SLUICEMQ_TOPIC_CONFIG"
 

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from contracts import headers as h
 from contracts import json_text
-from contracts.errors import RecordError, TopicError
-from contracts.topics import matches, validate_filter
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.topics import matches, validate_filter
 
 LONGEST_SECONDS = 3_600
 """The longest trace, equal to the retention of its records."""

@@ -15,7 +15,7 @@ from types import NoneType, UnionType
 from typing import Any, TypeVar, Union, cast, get_args, get_origin, get_type_hints
 
 from contracts import json_text
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 T = TypeVar("T")
 

@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from contracts import headers as h
-from contracts.errors import RecordError
-
-WILL = "will"
-"""Marks a publish record as a will. The value is the connection id."""
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import WILL as WILL
 
 _TOPIC, _DELAY, _PAYLOAD = "will-topic", "will-delay", "will-payload"
 _UINT32 = 0xFFFF_FFFF

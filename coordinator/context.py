@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 
 from contracts.kafka_topics import parse_topic_properties
 from contracts.ordering import TopicPartitioner
-from contracts.record_sizes import LARGEST_RECORD_BYTES, RECORD_LIMIT, packet_limit
+from contracts.record_sizes import RECORD_LIMIT, packet_limit
 from coordinator.config import CoordinatorConfig
 from coordinator.logs import Logs
 from coordinator.services import Services
@@ -15,9 +15,10 @@ from kafkaio.appender import Appender
 from kafkaio.destinations import Destinations
 from kafkaio.settings_log import SettingsLog
 from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
-from kafkaio.timeouts import round_trip
 from kafkaio.topic_cache import TopicCache
 from kafkaio.topics import topic_setting
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.counters import Counters
 
 

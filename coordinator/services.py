@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from contracts.errors import RecordError
 from contracts.link import messages
 from contracts.link.messages import Event, Query, Request, RequestT
+from sluicemq.formats.errors import RecordError
 
 QueryT = TypeVar("QueryT", bound=Query[Any])
 Answer = Callable[[Event], None]

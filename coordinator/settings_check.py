@@ -13,8 +13,8 @@ from contracts.link.leases import CheckSettings, SettingsChecked
 from coordinator.context import CoordinatorContext
 from coordinator.services import Answer, Peer
 from kafkaio.agreement import Agreement
-from kafkaio.errors import KafkaIOError, SettingsConflictError
 from kafkaio.retried_batches import RetriedBatches
+from sluicemq.kafka.errors import KafkaIOError, SettingsConflictError
 from stores import open_store
 from stores.store_id import IdentifiedStore
 

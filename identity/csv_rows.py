@@ -10,9 +10,9 @@ from enum import StrEnum
 from itertools import chain, islice, zip_longest
 from typing import NamedTuple, TypeVar
 
-from contracts.text_files import MIB
 from identity.disk_collections import DiskList
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError
+from sluicemq.formats.text_files import MIB
 
 MAX_IMPORT_BYTES = 16 * MIB
 """Of a file that is held in memory, such as an upload."""
@@ -20,7 +20,7 @@ MAX_ROW_LENGTH = 4 * MIB
 """Characters. The longest exported row has under 3 Mi: 200 rules of 1,000 characters, each escaped to 12."""
 
 Lines = str | Iterable[str]
-"""A file as `contracts.text_files` decodes it: the whole text, or its lines with their endings, read once."""
+"""A file as `sluicemq.formats.text_files` decodes it: the whole text, or its lines with their endings, read once."""
 Row = dict[str, str]
 """Cells by column. A column that the file lacks is absent; a cell that a short row lacks is empty."""
 

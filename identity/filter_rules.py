@@ -8,11 +8,17 @@ from __future__ import annotations
 import re
 from itertools import zip_longest
 
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.errors import TopicError
-from contracts.topics import EXCLUSIVE_PREFIX, QUEUE_PREFIX, SHARE_PREFIX, stays_within_level, validate_filter
 from identity.errors import InvalidError
 from identity.patterns import CLIENT_ID, MAX_PATTERN, USERNAME, placeholder_hint
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import (
+    DELAYED_PREFIX,
+    EXCLUSIVE_PREFIX,
+    QUEUE_PREFIX,
+    SHARE_PREFIX,
+    stays_within_level,
+    validate_filter,
+)
 
 FILTER = "(?filter)"
 """Marks a filter whose topics are allowed."""

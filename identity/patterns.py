@@ -13,8 +13,8 @@ from functools import lru_cache
 
 import re2
 
-from contracts.topics import stays_within_level
 from identity.errors import InvalidError
+from sluicemq.formats.topics import stays_within_level
 
 MAX_PATTERN = 1_000
 """Maximum length in characters; a longer pattern is probably a mistake."""

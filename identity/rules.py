@@ -11,9 +11,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import ClassVar
 
-from contracts.delayed_record import DELAYED_PREFIX, parse_delayed
-from contracts.errors import TopicError
-from contracts.topics import EXCLUSIVE_PREFIX, parse_exclusive, parse_share, validate_filter
+from contracts.delayed_record import parse_delayed
 from identity.answers import Rules
 from identity.errors import InvalidError
 from identity.filter_rules import (
@@ -29,6 +27,14 @@ from identity.filter_rules import (
 from identity.patterns import PATTERN_CACHE_SIZE, check_pattern, fill, matches, placeholders_of
 from identity.rule_mistakes import check_placeholders, rule_warnings, wildcard_hint
 from identity.wildcards import allows
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import (
+    DELAYED_PREFIX,
+    EXCLUSIVE_PREFIX,
+    parse_exclusive,
+    parse_share,
+    validate_filter,
+)
 
 MAX_PATTERNS = 100
 """Per action."""

@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
-from contracts.text_files import TextFileError, read_text
 from identity.answers import Rules
 from identity.rule_mistakes import Verbatim
 from identity.rules import check_rules, syntax_warnings
+from sluicemq.formats.text_files import TextFileError, read_text
 
 log = logging.getLogger(__name__)
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 
 from sqlalchemy import delete, select
 
-from contracts.errors import TopicError
-from contracts.topics import parse_share, validate_filter
 from identity.credentials_row import key_of
 from identity.database import Database, Group, delete_rows
 from identity.errors import EntryNotFoundError, InvalidError
 from identity.models import SharedSubscriptionRow
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import parse_share, validate_filter
 
 
 @dataclass(frozen=True, slots=True)

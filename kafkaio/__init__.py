@@ -17,7 +17,7 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
-from kafkaio.connection import Kafka, KafkaConnection
+from sluicemq.kafka.connection import Kafka, KafkaConnection
 
 __all__ = [
     "OFFSET_BEGINNING",

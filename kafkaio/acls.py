@@ -22,7 +22,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import READER_GROUP, new_consumer, new_transactional_producer
-from kafkaio.connection import KafkaConnection
+from sluicemq.kafka.connection import KafkaConnection
 
 _TIMEOUT = 3.0  # seconds; a broker denies at once
 

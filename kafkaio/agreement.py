@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import Protocol
 
 from contracts.cluster_settings import STORE, RecordedSetting, shortened
-from kafkaio.errors import SettingsConflictError
 from kafkaio.settings_evidence import Evidence
 from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.errors import SettingsConflictError
 
 _IF_EMPTIED = "If this is the cluster's store and it was emptied, start its sink first, which rebuilds it. "
 

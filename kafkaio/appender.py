@@ -19,13 +19,13 @@ from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
-from contracts.headers import Headers
-from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES
 from kafkaio.clients import Config, new_producer
-from kafkaio.connection import Kafka
 from kafkaio.connection_watch import ConnectionWatch
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from kafkaio.connection import CONFIG_VARIABLE, KafkaConnection
-from kafkaio.errors import KafkaConfigError
+from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
+from sluicemq.kafka.errors import KafkaConfigError
 
 
 def add_kafka_options(parser: argparse.ArgumentParser) -> None:

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-from kafkaio.connection import Kafka
 from kafkaio.end_offsets import EndOffsets, Ends
 from kafkaio.tail import LogTail
+from sluicemq.kafka.connection import Kafka
 
 Item = TypeVar("Item")
 

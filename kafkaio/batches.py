@@ -10,8 +10,8 @@ from typing import cast
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from kafkaio.clients import READER_SETTINGS, new_consumer
-from kafkaio.connection import Kafka
 from kafkaio.query_client import Partition
+from sluicemq.kafka.connection import Kafka
 
 offset_of = cast(Callable[[Message], int], Message.offset)
 """The offset of a consumed record."""

@@ -11,13 +11,14 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
 
-from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from kafkaio.client_log import LOGGED, QUIET
-from kafkaio.connection import Kafka, KafkaConnection, resolve
-from kafkaio.security import OAuthLogin, PasswordLogin
+from sluicemq.formats.message_topics import (
+    LARGEST_RECORD_BYTES,
+    MAX_PUBLISH_RECORD_BYTES,
+    MAX_ROUTED_RECORD_BYTES,
+)
+from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
+from sluicemq.kafka.security import OAuthLogin, PasswordLogin
 
 Config = Mapping[str, Any]
 """Properties by librdkafka's names."""

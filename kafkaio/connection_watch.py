@@ -11,10 +11,10 @@ from concurrent.futures import Future
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
-from kafkaio.connection import Kafka
 from kafkaio.query_client import Topics
 from kafkaio.shared_clients import shared_clients
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS
 
 _QUIET = 15.0  # seconds without a sign of life before the client is asked; rare, because it costs a request
 _RECHECK = 1.0  # seconds between checks while it has no broker

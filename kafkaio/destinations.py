@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from confluent_kafka import KafkaException
 
 from contracts.kafka_topics import KafkaTopic
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaIOError
 from kafkaio.shared_clients import shared_clients
 from kafkaio.topic_cache import MISSING, TopicCache, problem_of
 from kafkaio.topics import create_topics
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaIOError
 
 log = logging.getLogger(__name__)
 

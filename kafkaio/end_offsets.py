@@ -7,10 +7,10 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 
-from kafkaio.connection import Kafka
 from kafkaio.offset_query import OffsetQuery
 from kafkaio.query_client import LATEST, Partition
 from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 

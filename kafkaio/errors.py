@@ -1,33 +1,3 @@
-"""Errors of `kafkaio`.
+"""The released name of `sluicemq.kafka.errors`."""
 
-KafkaIOError
-├── KafkaConfigError      the client properties cannot be used
-├── OffsetsRewoundError   a partition ends before an offset that was already used
-├── SettingsConflictError a setting differs from the cluster's
-├── KafkaAccessError      the TLS handshake, authentication or authorization failed
-└── KafkaNotReadyError    Kafka is unreachable, or a topic is missing
-"""
-
-
-class KafkaIOError(Exception):
-    """Kafka cannot be used. The message states the cause and the remedy, and contains no secret."""
-
-
-class KafkaConfigError(KafkaIOError):
-    """The client properties cannot be used."""
-
-
-class OffsetsRewoundError(KafkaIOError):
-    """A partition ends before an offset that was already used."""
-
-
-class SettingsConflictError(KafkaIOError):
-    """A binding setting differs from the cluster's."""
-
-
-class KafkaAccessError(KafkaIOError):
-    """The TLS handshake, authentication or authorization failed."""
-
-
-class KafkaNotReadyError(KafkaIOError):
-    """Kafka is unreachable, or a topic is missing."""
+from sluicemq.kafka.errors import *  # noqa: F403

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from kafkaio.connection import Kafka
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from sluicemq.kafka.connection import Kafka
 
 _TIMEOUT_SECONDS = 4.0
 

@@ -10,8 +10,8 @@ from typing import TypeVar
 from confluent_kafka import TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
 
-from kafkaio.connection import Kafka
 from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka.connection import Kafka
 
 _Result = TypeVar("_Result")
 

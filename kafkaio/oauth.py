@@ -6,8 +6,8 @@ import ssl
 
 import httpx
 
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
-from kafkaio.security import OAuthLogin
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka.security import OAuthLogin
 
 _TIMEOUT = 5.0
 

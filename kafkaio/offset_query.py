@@ -16,7 +16,7 @@ from confluent_kafka import KafkaError, KafkaException
 
 from kafkaio.query_client import Answers, Partition, Topics
 from kafkaio.shared_clients import DENIED, SharedClients
-from kafkaio.timeouts import Backoff
+from sluicemq.kafka.timeouts import Backoff
 
 _SUSPECT = 1.0  # seconds without an answer before the leaders are looked up
 _NO_RECORD = -1  # the answer for a timestamp after the last record; lower offsets mean no answer

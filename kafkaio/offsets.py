@@ -8,12 +8,12 @@ from collections.abc import Callable, Collection, Iterable
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offset_query import OffsetQuery
 from kafkaio.query_client import EARLIEST, LATEST, Partition
 from kafkaio.shared_clients import shared_clients
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 __all__ = ["Offsets", "Partition", "first_ends", "from_end"]
 

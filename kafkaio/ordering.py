@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
-from kafkaio.connection import Kafka
 from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.connection import Kafka
 
 
 def read_rules(kafka: Kafka, topics: KafkaTopics) -> OrderingRules:

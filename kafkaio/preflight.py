@@ -14,10 +14,10 @@ from confluent_kafka.admin import AdminClient
 
 from kafkaio.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
 from kafkaio.clients import READER_GROUP, new_admin
-from kafkaio.connection import Kafka, KafkaConnection, resolve
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
-from kafkaio.security import OAuthLogin
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka.security import OAuthLogin
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

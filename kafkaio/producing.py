@@ -10,9 +10,9 @@ from functools import partial
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from kafkaio.clients import new_producer
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 RecordHeaders = Iterable[tuple[str, bytes | None]]
 OnDelivery = Callable[[KafkaError | None, Message], None]

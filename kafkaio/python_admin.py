@@ -12,11 +12,11 @@ from kafka.admin import KafkaAdminClient
 from kafka.errors import KafkaError
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
-from kafkaio.connection import Kafka, KafkaConnection, resolve
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.oauth import fetch_token
-from kafkaio.security import OAuthLogin, PasswordLogin, Tls
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+from sluicemq.kafka.timeouts import round_trip
 
 # At debug level these log every request, including the password or token of a login.
 logging.getLogger("kafka.net.connection").setLevel(logging.INFO)

@@ -15,7 +15,7 @@ from confluent_kafka import IsolationLevel, TopicPartition
 from confluent_kafka.admin import OffsetSpec, TopicMetadata  # type: ignore[attr-defined]
 
 from kafkaio.clients import new_admin
-from kafkaio.connection import KafkaConnection
+from sluicemq.kafka.connection import KafkaConnection
 
 Partition = tuple[str, int]
 """A Kafka topic and a partition number."""

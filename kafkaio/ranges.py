@@ -10,8 +10,8 @@ from contextlib import closing
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from kafkaio.batches import last_per_key, offset_of, poll_batch, request_leaders
-from kafkaio.connection import Kafka
 from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka.connection import Kafka
 
 _BATCH = 500  # records; batches of 2,000 are slower
 _POLL = 0.1  # seconds between checks for cancellation

@@ -17,10 +17,10 @@ from confluent_kafka import Consumer, TopicPartition
 
 from kafkaio.batches import Batch, poll_batch, request_leaders
 from kafkaio.clients import READER_SETTINGS, new_consumer
-from kafkaio.connection import Kafka
 from kafkaio.connection_watch import ConnectionWatch
 from kafkaio.query_client import Partition
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, round_trip
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, round_trip
 
 log = logging.getLogger(__name__)
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from contracts.kafka_topics import MAX_PACKET_BYTES, MAX_ROUTED_RECORD_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.record_sizes import RECORD_LIMIT, SEGMENT_LIMIT, required_record_bytes
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import list_topics, topic_setting, topics_command
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES, MAX_ROUTED_RECORD_BYTES
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 def record_limits(kafka: Kafka, topics: Collection[str]) -> dict[str, int]:

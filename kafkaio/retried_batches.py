@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from kafkaio.timeouts import Backoff
+from sluicemq.kafka.timeouts import Backoff
 
 log = logging.getLogger(__name__)
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from contracts.kafka_topics import KafkaTopics
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import TopicRejectedError, create_topics, partition_counts, topics_command
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 def create_coordinator_topics(kafka: Kafka, topics: KafkaTopics) -> None:

@@ -11,17 +11,17 @@ from confluent_kafka import KafkaException
 
 from contracts import session_record
 from contracts.cluster_settings import APPLICATION_CLIENTS, ID_VALIDATION, STORE, RecordedSetting, quoted
-from contracts.errors import RecordError
 from contracts.kafka_topics import is_plain_client_id
 from contracts.session_event import APPLICATION
 from contracts.session_record import SessionRecord
 from contracts.state_record import SESSION_SINK, SinkState
 from contracts.wall_clock import epoch_ms
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.settings_log import SettingsLog
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 
 class Evidence:

@@ -10,16 +10,16 @@ from confluent_kafka import KafkaError, KafkaException
 
 from contracts import state_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSetting, RecordedSettings
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import RULES_KEY_PREFIX, OrderingRules
 from contracts.state_record import ComponentState
 from kafkaio.clients import new_producer
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaAccessError, KafkaIOError, KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS, round_trip
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaAccessError, KafkaIOError, KafkaNotReadyError
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, START_SECONDS, round_trip
 
 _POLL = 0.1  # seconds
 

@@ -17,9 +17,9 @@ from confluent_kafka import Consumer, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
 from kafkaio.clients import READER_SETTINGS, new_admin, new_consumer
-from kafkaio.connection import Kafka, KafkaConnection, resolve
 from kafkaio.query_client import QueryClient, Topics
-from kafkaio.timeouts import Backoff, round_trip
+from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
+from sluicemq.kafka.timeouts import Backoff, round_trip
 
 _Result = TypeVar("_Result")
 

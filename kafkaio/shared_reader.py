@@ -11,8 +11,8 @@ from typing import Any
 from confluent_kafka import Message, TopicPartition
 
 from kafkaio.batches import Batch
-from kafkaio.connection import Kafka
 from kafkaio.reader import Change, LogReader
+from sluicemq.kafka.connection import Kafka
 
 STATE_SETTINGS = {
     "enable.partition.eof": True,

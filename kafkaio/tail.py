@@ -10,10 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka import KafkaException, Message
 
 from kafkaio.batches import Batch, last_per_key
-from kafkaio.errors import KafkaNotReadyError, OffsetsRewoundError
 from kafkaio.offsets import first_ends
 from kafkaio.ranges import RangeReader
 from kafkaio.shared_reader import SharedReader
+from sluicemq.kafka.errors import KafkaNotReadyError, OffsetsRewoundError
 
 Compact = Callable[[Iterable[list[Message]]], list[Message]]
 """Reduces consecutive batches of one partition to the records that still matter (at least one), in offset order."""

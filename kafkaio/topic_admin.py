@@ -11,10 +11,10 @@ from kafka import TopicPartition, errors
 from kafka.admin import ConfigResource, KafkaAdminClient, OffsetSpec
 
 from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopic
-from kafkaio.connection import Kafka, resolve
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
 from kafkaio.python_admin import new_python_admin
 from kafkaio.topics import TopicRejectedError
+from sluicemq.kafka.connection import Kafka, resolve
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 
 RETRY_SECONDS = 60.0
 """Long enough for a busy cluster to notice a failed broker and to elect a controller and leaders."""

@@ -9,8 +9,8 @@ import time
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import TopicMetadata  # type: ignore[attr-defined]
 
-from kafkaio.connection import Kafka
 from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 

@@ -20,18 +20,19 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 from confluent_kafka.cimpl import NewTopic
 
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, MIN_IN_SYNC, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopic, KafkaTopics
 from contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
     sized_for,
 )
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
-from kafkaio.connection import Kafka, resolve
-from kafkaio.errors import KafkaConfigError, KafkaNotReadyError
 from kafkaio.shared_clients import shared_clients
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka.connection import Kafka, resolve
+from sluicemq.kafka.errors import KafkaConfigError, KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 log = logging.getLogger(__name__)
 

@@ -11,17 +11,14 @@ from contextlib import contextmanager, suppress
 
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-    record_bytes,
-)
+from contracts.record_sizes import record_bytes
 from kafkaio.clients import new_transactional_producer
-from kafkaio.connection import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.producing import OnDelivery, RecordHeaders, flush, produce_blocking
 from kafkaio.record_limits import record_limit
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, RoundTrip, round_trip
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
+from sluicemq.kafka.connection import Kafka
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, RoundTrip, round_trip
 
 log = logging.getLogger(__name__)
 

@@ -20,9 +20,9 @@
 # %%
 import pandas as pd
 
-from contracts.errors import RecordError
 from contracts.publish_record import MessageProperties, PublishRecord, RouteHit, decode, encode_headers
 from contracts.routed_record import decode_id, encode_id
+from sluicemq.formats.errors import RecordError
 
 # %% [markdown]
 # A thermometer publishes at QoS 1, with a content type and a user property.

@@ -26,12 +26,12 @@ from pyspark.sql import functions as F
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.route_table import NODE, ROUTES_TABLE_DDL
-from contracts.topics import candidate_keys, shape_of
-from routing.columns.headers import HEADERS_DDL
 from routing.pipeline import route
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.targets import join_routes
+from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.formats.topics import candidate_keys, shape_of
 
 # %%
 spark = (

@@ -29,7 +29,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import decode_route
 from edge.mqtt.packets import Connect, Subscription
 from kafkaio import KafkaConnection
-from kafkaio.spark import spark_options
+from sluicemq.kafka.spark import spark_options
 
 stack = json.loads(os.environ["SLUICEMQ_STACK"])
 kafka = KafkaConnection.load(stack["kafka"], stack.get("kafka_config"))

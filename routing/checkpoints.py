@@ -6,9 +6,9 @@ import json
 import logging
 from pathlib import Path
 
-from contracts.errors import RecordError
 from routing.errors import CheckpointError
 from routing.generations import Position, SourceOffsets
+from sluicemq.formats.errors import RecordError
 
 _log = logging.getLogger(__name__)
 

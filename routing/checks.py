@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
-from kafkaio.timeouts import round_trip
 from routing.router_stats import STANDBY
 from routing.supervision import Supervisor
 from routing.watchdog import Watchdog
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Check, Failure
 
 REPORT_SECONDS = 30.0

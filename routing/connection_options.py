@@ -10,9 +10,9 @@ import difflib
 from collections.abc import Collection, Mapping
 
 from kafkaio import Kafka, KafkaConnection
-from kafkaio.connection import resolve
-from kafkaio.errors import KafkaConfigError
 from kafkaio.preflight import check_access
+from sluicemq.kafka.connection import resolve
+from sluicemq.kafka.errors import KafkaConfigError
 
 _SHARED = ("kafka", "kafka_config", "topic_prefix", "check_access")
 _SPARKS_OWN = ("checkpointlocation", "queryname")

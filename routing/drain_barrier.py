@@ -27,8 +27,6 @@ from functools import partial
 from typing import Any
 
 from contracts import probe_record
-from contracts.errors import RecordError
-from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.routed_record import decode_route
@@ -36,9 +34,11 @@ from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
 from kafkaio.batches import poll_batch
 from kafkaio.clients import new_consumer
 from kafkaio.offsets import Offsets
-from kafkaio.timeouts import round_trip
 from routing.driver_writer import Record, driver_writer
 from routing.target_watch import is_target
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import Headers
+from sluicemq.kafka.timeouts import round_trip
 
 SEQUENCE = 0
 """The number of a marker; coordinators count their own probes from 1."""

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.batches import offset_of
 from kafkaio.clients import new_producer
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, round_trip
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, round_trip
 
 _POLL_SECONDS = 0.01  # short, because another thread's poll may serve the delivery report
 _PRODUCER = {

@@ -4,7 +4,6 @@ RoutingError
 ├── RouteTableError     the subscription table cannot be read from Kafka
 │   ├── LogTruncatedError  a log ends before an offset that was read from it
 │   └── PastTableError  compaction may have left a past table incomplete
-├── MomentError         a log position is malformed or out of range
 ├── ChangeError         a what-if change is invalid
 ├── ReplayError         a replay's options conflict with each other or with its checkpoint
 ├── CheckpointError     the stored position is damaged or does not match Kafka
@@ -12,6 +11,8 @@ RoutingError
 ├── RouterFailedError   the query failed repeatedly
 └── HooksError          a hook or its configuration is invalid
 """
+
+from sluicemq.formats.errors import MomentError as MomentError
 
 
 class RoutingError(Exception):
@@ -28,10 +29,6 @@ class LogTruncatedError(RouteTableError):
 
 class PastTableError(RouteTableError):
     """Compaction may have left a past table incomplete."""
-
-
-class MomentError(RoutingError, ValueError):
-    """A log position is malformed or out of range."""
 
 
 class ChangeError(RoutingError, ValueError):

@@ -31,8 +31,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 
 from contracts import typed_json
-from contracts.errors import RecordError
 from contracts.router_record import PositionRecord
+from sluicemq.formats.errors import RecordError
 
 SourceOffsets = dict[int, int]
 """Offsets by partition of `tbmq.msg.all`."""

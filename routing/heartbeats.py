@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 
 from contracts import typed_json
-from contracts.errors import RecordError
 from contracts.router_record import HEARTBEATS, KEY, Heartbeat
 from kafkaio import Consumer, Kafka, KafkaException, Producer, TopicPartition
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import READER_SETTINGS, new_consumer, new_producer
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, Backoff, round_trip
 from routing.election import TICK_SECONDS, Election
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, Backoff, round_trip
 
 MAX_UNACKNOWLEDGED = 12
 """No more heartbeats wait for Kafka than this. After an outage they arrive together, and each counts as a tick."""

@@ -23,12 +23,9 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from configuration.arguments import parse_configured
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics, validate_node
-from contracts.topics import Shape
+from contracts.kafka_topics import KafkaTopics, validate_node
 from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.errors import KafkaIOError
 from routing.access import check_router_access
 from routing.connection_options import connection_options
 from routing.election import Election
@@ -52,6 +49,10 @@ from routing.supervision import Supervisor
 from routing.survey import read_table
 from routing.transforms.old_markers import drop_old_markers
 from routing.transforms.routed import Backlog
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.topics import Shape
+from sluicemq.kafka.errors import KafkaIOError
 from telemetry.logs import configure_logs
 from telemetry.settings import TelemetrySettings, add_telemetry_options, parsed_telemetry
 

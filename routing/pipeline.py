@@ -9,15 +9,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
-from contracts.topics import Shape
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import has_room, read_publishes
 from routing.transforms.routed import Backlog, address_records
 from routing.transforms.targets import join_routes
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.formats.topics import Shape
 
 _COMPARED_HITS = 8
 """For some seconds after a rollover, new routes are both in the table and in-band. Comparing a few spares Kafka and

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.topics import Shape
 from kafkaio import Kafka
 from routing.checkpoints import committed_offsets, position_on_disk
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
@@ -24,6 +23,7 @@ from routing.router_log import RouterLog
 from routing.routes.kafka import RouteLog
 from routing.survey import Survey, survey_table
 from routing.target_watch import TargetWatch
+from sluicemq.formats.topics import Shape
 
 REFRESH_SECONDS = 2.0
 """How often the target topics are checked while a query runs."""

@@ -1,43 +1,22 @@
-"""The options of Spark's Kafka source and sink."""
+"""The router's Kafka source and sink."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from kafkaio import Kafka
-from kafkaio.spark import spark_options
-from kafkaio.spark_timeouts import failover_options, reading_options
-from kafkaio.timeouts import CONNECT_ROUND_TRIPS, round_trip
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka.source import stream_options
+from sluicemq.kafka.spark import spark_options
+from sluicemq.kafka.spark_timeouts import failover_options
+from sluicemq.kafka.timeouts import CONNECT_ROUND_TRIPS, round_trip
 
-OFFSETS_PER_BATCH = 500_000
-"""A micro-batch's bound, so that a backlog drains in steps (a real-time batch is bounded by its time)."""
 BLOCK_SECONDS = 10.0
 """How long one record for a missing Kafka topic may hold up a whole partition (I11), on a quick Kafka."""
-
-
-def source_options(bootstrap: Kafka, topics: KafkaTopics) -> dict[str, str]:
-    """Options for both batch and streaming reads of `tbmq.msg.all`."""
-    return {
-        **spark_options(bootstrap),
-        **reading_options(bootstrap),
-        "subscribe": topics.publishes,
-        "includeHeaders": "true",
-        # The first start routes the existing backlog; a restart resumes from its stored offsets.
-        "startingOffsets": "earliest",
-        # Records of aborted transactions were never published.
-        "kafka.isolation.level": "read_committed",
-        "kafka.allow.auto.create.topics": "false",
-        # Skip what retention has deleted. Real-time mode ignores this option, so planning.py skips it as well.
-        "failOnDataLoss": "false",
-    }
 
 
 def stream_publishes(
@@ -59,20 +38,6 @@ def stream_publishes(
     return (
         spark.readStream.format("kafka").options(**stream_options(bootstrap, topics, bounded, offsets)).load()
     )
-
-
-def stream_options(
-    bootstrap: Kafka, topics: KafkaTopics, bounded: bool, offsets: Mapping[int, int] | None
-) -> dict[str, str]:
-    """The source options of `stream_publishes`."""
-    options = source_options(bootstrap, topics)
-    if offsets is not None:
-        options["startingOffsets"] = json.dumps({topics.publishes: offsets})
-    options["fetchOffset.numRetries"] = "5"
-    options["fetchOffset.retryIntervalMs"] = "100"
-    if bounded:
-        options["maxOffsetsPerTrigger"] = str(OFFSETS_PER_BATCH)
-    return options
 
 
 def block_seconds(bootstrap: Kafka) -> float:

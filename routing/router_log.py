@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS
 from kafkaio import Kafka, KafkaException
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import TopicRejectedError, create_topics, partition_count
 from routing.driver_writer import Record, driver_writer
 from routing.errors import CheckpointError, RouteTableError
 from routing.generations import Position
 from routing.routes.kafka import RouteLog
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 class RouterLog:

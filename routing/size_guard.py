@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
-from contracts.record_sizes import FRAMING_BYTES, LARGEST_RECORD_BYTES
+from contracts.kafka_topics import KafkaTopics
+from contracts.record_sizes import FRAMING_BYTES
 from kafkaio import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.record_limits import record_limits
-from routing.columns.headers import header_bytes
 from routing.errors import RouteTableError
+from sluicemq.columns.headers import header_bytes
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 @dataclass(frozen=True)

@@ -14,9 +14,9 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.probe_record import PROBE_KEY
 from routing.generations import SourceOffsets
 from routing.hooks.analysis import column, expression_of, sequence
+from sluicemq.formats.message_table import PROBE_KEY
 
 
 class SkippedOffsets:

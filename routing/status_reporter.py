@@ -17,9 +17,9 @@ from contracts import state_record
 from contracts.state_record import RouterState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaError, KafkaException, Message
-from kafkaio.timeouts import round_trip
 from routing.driver_writer import driver_writer
 from routing.supervision import Supervisor
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Health
 from telemetry.version import installed_version
 

@@ -31,7 +31,6 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
-from kafkaio.timeouts import Backoff, round_trip
 from routing.access import check_router_access
 from routing.drain_barrier import DrainBarrier
 from routing.election import Election
@@ -43,6 +42,7 @@ from routing.overlap import Overlap, PreparedQuery
 from routing.planning import REFRESH_SECONDS, Planner, QueryPlan
 from routing.role import WARM_UP_SECONDS, Role
 from routing.router_stats import FAILED, RUNNING, STOPPED, WAITING, RouterStats
+from sluicemq.kafka.timeouts import Backoff, round_trip
 
 MAX_FAILURES = 5
 """Consecutive failures, with Kafka reachable, before the router exits."""

@@ -12,10 +12,10 @@ from pathlib import Path
 import pyarrow as pa  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.topics import Shape
 from kafkaio import Kafka
 from routing.routes.kafka import RouteLog
 from routing.routes.partition import RoutePartition
+from sluicemq.formats.topics import Shape
 
 
 @dataclass(frozen=True)

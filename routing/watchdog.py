@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterator
 
 from kafkaio import KafkaException
-from kafkaio.timeouts import round_trip
 from routing.drain_barrier import DrainBarrier
 from routing.router_stats import STANDBY, WAITING
 from routing.supervision import Supervisor
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Failure
 
 INTERVAL_SECONDS = 5.0

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import argparse
 
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from kafkaio.arguments import add_kafka_options
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from telemetry.settings import add_telemetry_options
 
 AVAILABLE_NOW = "available-now"

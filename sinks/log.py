@@ -9,9 +9,9 @@ from pyspark.sql import DataFrame, SparkSession
 
 from kafkaio import Kafka, KafkaError, KafkaException
 from kafkaio.offsets import Offsets
-from kafkaio.spark import spark_options
-from kafkaio.spark_timeouts import reading_options
 from sinks.errors import LogUnavailableError, StoreAheadError
+from sluicemq.kafka.spark import spark_options
+from sluicemq.kafka.spark_timeouts import reading_options
 
 OFFSETS_PER_BATCH = 400_000
 """Maximum batch size, so that a backlog drains in steps. Large, since messages acknowledged within a batch are never

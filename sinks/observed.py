@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from kafkaio.timeouts import round_trip
 from sinks.metrics import BEHIND_SECONDS, PREFIX, QueryCheck, SinkCollector, StoreCheck, last_progress
 from sinks.supervision import Supervisor
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.addresses import Address
 from telemetry.health import FRESH_SECONDS, CachedCheck, Check
 from telemetry.last_batch import LastBatchCollector

@@ -20,7 +20,6 @@ from pyspark.sql.streaming.readwriter import DataStreamWriter
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
-from kafkaio.errors import KafkaIOError
 from kafkaio.preflight import check_access
 from sinks.batches import last_cause
 from sinks.command_line import AVAILABLE_NOW
@@ -28,6 +27,7 @@ from sinks.errors import SinkError
 from sinks.observed import Watched, observed
 from sinks.status_reporter import StatusReporter
 from sinks.supervision import Supervisor
+from sluicemq.kafka.errors import KafkaIOError
 from stores import StoreUrlError
 from telemetry.health import CachedCheck, Failure
 from telemetry.logs import configure_logs

@@ -11,7 +11,6 @@ import sys
 from collections.abc import Sequence
 
 from configuration.arguments import parse_configured
-from contracts.archive import ArchiveFormat
 from kafkaio.arguments import parsed_kafka
 from sinks import job as persisted
 from sinks.archive import job as archive
@@ -20,6 +19,7 @@ from sinks.historical import job as historical
 from sinks.messages import job as messages
 from sinks.running import RETRY_SECONDS, Sink, run_sinks
 from sinks.without_pandas import hide_pandas
+from sluicemq.formats.archive import ArchiveFormat
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
 _URLS = {

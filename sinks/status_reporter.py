@@ -17,8 +17,8 @@ from contracts.state_record import FailingCheck, SinkState
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaError, KafkaException, Message
 from kafkaio.clients import new_best_effort_producer
-from kafkaio.timeouts import round_trip
 from sinks.observed import Watched
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Health
 from telemetry.version import installed_version
 

@@ -8,11 +8,11 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import SESSION_SINK
 from kafkaio import Kafka, KafkaException
 from kafkaio.agreement import Agreement
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
 from kafkaio.offsets import Offsets
 from kafkaio.settings_log import SettingsLog
 from sinks.errors import LogUnavailableError, SinkFailedError
 from sinks.persisted.store import StoreSettings
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError, SettingsConflictError
 from stores.store_id import IdentifiedStore
 
 _log = logging.getLogger(__name__)

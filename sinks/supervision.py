@@ -25,7 +25,6 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
-from kafkaio.timeouts import Backoff
 from sinks.batches import last_cause
 from sinks.destination import Destination, Writer
 from sinks.errors import (
@@ -38,6 +37,7 @@ from sinks.errors import (
 from sinks.log import check_ends, log_ends
 from sinks.progress import Progress
 from sinks.retries import retry_until_available
+from sluicemq.kafka.timeouts import Backoff
 from stores import StoreUnavailableError
 
 MAX_FAILURES = 5

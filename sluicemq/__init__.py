@@ -6,7 +6,6 @@ Importing this package needs no PySpark.
 from __future__ import annotations
 
 from importlib import import_module
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -21,5 +20,18 @@ def __getattr__(name: str) -> Any:
     if name == "spark":
         return import_module("sluicemq.spark")
     if name == "__version__":
-        return version("sluicemq")
+        return _version()
     raise AttributeError(f"module 'sluicemq' has no attribute {name!r}")
+
+
+def _version() -> str:
+    """Of the full distribution, or else of the one for Spark jobs."""
+    from importlib.metadata import (  # slow, and every process imports this module
+        PackageNotFoundError,
+        version,
+    )
+
+    try:
+        return version("sluicemq")
+    except PackageNotFoundError:
+        return version("sluicemq-spark")

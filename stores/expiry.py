@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from contracts import headers as h
-from contracts.errors import RecordError
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 from stores import stored_headers
 
 SOON_MS = 30_000

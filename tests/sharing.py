@@ -22,6 +22,7 @@ GROUPS = {
     "tests/notebooks/": SHARED_STACK,
     "tests/admin/stack/test_embedded.py": SHARED_STACK,
     "tests/routing/": "the router's Spark session",
+    "tests/library/": "the library's Spark session",
     "tests/sinks/": "the sinks' Spark session",
     # These two suffer most from a busy machine, so they start when the other worker has finished.
     "tests/slow_kafka/": "slow Kafka",

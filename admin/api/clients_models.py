@@ -9,11 +9,11 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from admin.api.explanations import explain
 from admin.clients.queued import ApplicationMessages, DeviceMessages
-from contracts.headers import RETAIN, first
 from contracts.session_event import NEVER, Subscription
 from contracts.session_record import CONNECTED, KeptWill, SessionRecord
 from contracts.subscription_record import SubscriptionRecord
 from contracts.wall_clock import epoch_ms
+from sluicemq.formats.headers import RETAIN, first
 
 _VERSIONS = {3: "3.1", 4: "3.1.1", 5: "5.0"}
 

@@ -10,10 +10,10 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstr
 
 from admin.clients.errors import RejectedError
 from admin.clients.retained import RetainedMessage
-from contracts.errors import TopicError
 from contracts.publish_record import MessageProperties, PublishRecord
-from contracts.topics import validate_topic
 from contracts.wall_clock import epoch_ms
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import validate_topic
 
 _MAX_PAYLOAD_CHARS = 2 << 20  # more than the largest packet needs in Base64
 

@@ -21,10 +21,10 @@ from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read
 from admin.errors import AdminError, UsageError
 from configuration.sections.shared import AdminSection
 from configuration.startup import configured_text
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX
 from kafkaio import KafkaConnection
-from kafkaio.connection import CONFIG_VARIABLE
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka.connection import CONFIG_VARIABLE
 from stores.errors import StoreUrlError
 from telemetry.addresses import http_url
 from telemetry.health import CachedCheck

@@ -20,9 +20,9 @@ from configuration.cluster_settings import COMPARED, parse_client_type
 from configuration.model import Source, upper_case_environment
 from contracts import state_record
 from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
-from contracts.kafka_topics import DEFAULT_PREFIX
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores import StoreError, open_store
 from stores.store_id import IdentifiedStore
 

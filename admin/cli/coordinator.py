@@ -6,8 +6,8 @@ from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix
 from admin.cli.node_options import NodeId, node_flags
 from admin.cli.telemetry import ListenMetrics, LogFormatName, LogLevelName, read_telemetry
 from admin.errors import AdminError, UsageError
-from contracts.kafka_topics import DEFAULT_PREFIX
-from kafkaio.errors import KafkaIOError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.kafka.errors import KafkaIOError
 
 
 def coordinator(

@@ -25,7 +25,7 @@ from admin.demo.readings import Reading, first_readings
 from admin.demo.topics import random_prefix, temporary_topics
 from admin.errors import AdminError
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "roaming", "application"
 """Client ids of the persistent sessions."""

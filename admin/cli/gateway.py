@@ -81,7 +81,7 @@ def gateway(
     from edge.gateway.errors import GatewayError
     from edge.gateway.settings.config import GatewayConfig
     from identity.errors import IdentityError
-    from kafkaio.errors import KafkaIOError
+    from sluicemq.kafka.errors import KafkaIOError
     from stores import StoreError
     from telemetry.logs import configure_logs
 

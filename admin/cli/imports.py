@@ -13,9 +13,9 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
-from contracts.text_files import TextFileError, stream_lines
 from identity.csv_rows import MAX_ROW_LENGTH
 from identity.import_report import ImportReport
+from sluicemq.formats.text_files import TextFileError, stream_lines
 from telemetry.escaping import printable
 
 CsvFile = Annotated[Path, typer.Argument(help="A CSV file with a header.", exists=True, dir_okay=False)]

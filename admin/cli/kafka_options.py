@@ -13,13 +13,13 @@ from admin.errors import UsageError
 from admin.kafka_errors import admin_errors
 from configuration.sources import file_table
 from configuration.startup import configured_text
-from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopics
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
-from kafkaio.connection import CONFIG_VARIABLE
 from kafkaio.preflight import check_access
 from kafkaio.topics import configured_overrides
+from sluicemq.formats.errors import ContractError
+from sluicemq.kafka.connection import CONFIG_VARIABLE
 
 KafkaServers = Annotated[
     str | None,

@@ -12,7 +12,7 @@ from admin.cli.commands import Commands
 from admin.cli.console import notify, out
 from admin.errors import AdminError, UsageError
 from configuration.errors import ConfigurationError
-from kafkaio.errors import KafkaConfigError, KafkaIOError
+from sluicemq.kafka.errors import KafkaConfigError, KafkaIOError
 
 app = typer.Typer(
     name="sluicemq",

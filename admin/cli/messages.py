@@ -80,7 +80,7 @@ def messages(
 
 
 def _query(url: str, wanted: MessageRange) -> list[FoundMessage]:
-    from contracts.errors import TopicError
+    from sluicemq.formats.errors import TopicError
     from stores import StoreError, StoreUrlError
     from stores.messages import MessageStore
 

@@ -7,8 +7,8 @@ from typing import Annotated
 import typer
 
 from admin.errors import UsageError
-from contracts.errors import ContractError
 from contracts.ordering import OrderingRules
+from sluicemq.formats.errors import ContractError
 
 OrderingRule = Annotated[
     list[str] | None,

@@ -27,7 +27,7 @@ from admin.cli.kafka_options import (
 from admin.errors import AdminError, UsageError
 from admin.kafka_topics import AUTOMATIC, topic_administration
 from admin.share_entities import DEFAULT_PARTITIONS, ShareEntities, entity_topic
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
     from identity.shared_subscriptions import SharedSubscriptions

@@ -16,7 +16,7 @@ import typer
 from admin.cli.console import out
 from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
 from admin.errors import AdminError
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 if TYPE_CHECKING:
     from admin.cli.status_page import Page

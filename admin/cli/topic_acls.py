@@ -12,9 +12,9 @@ import typer
 
 from admin.cli.kafka_options import TopicPrefix, topic_names
 from admin.errors import UsageError
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX
 from kafkaio.acls import edge_acls
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 
 def acls(

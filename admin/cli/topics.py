@@ -26,13 +26,11 @@ from admin.kafka_topics import AUTOMATIC, Difference, TopicAdministration, topic
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_advisory, shared_topics
 from admin.topic_ordering import establish_rules, require_rules
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
-from contracts.record_sizes import (
-    LARGEST_PACKET_BYTES,
-)
 from kafkaio.ordering import read_rules
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 
 app = typer.Typer(
     help="Create, check, repair and describe the Kafka topics of a cluster.", no_args_is_help=True

@@ -20,10 +20,11 @@ from admin.cli.kafka_options import (
 from admin.cli.trace_view import TraceView, line_of
 from admin.errors import UsageError
 from admin.traces import Trace
-from contracts.errors import ContractError, TopicError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from contracts.topics import validate_filter
+from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import LONGEST_SECONDS
+from sluicemq.formats.errors import ContractError, TopicError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.topics import validate_filter
 
 _UNITS = {"s": 1, "m": 60, "h": 3_600}
 _LIVE_PER_SECOND = 4

@@ -31,8 +31,8 @@ from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
 from admin.stack.kafka import HEAP_MIB
 from configuration.sources import file_path
-from contracts.archive import ArchiveFormat
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 ADMINISTRATION_PORT = 8083
 WEBSOCKET_PORT = 8084

@@ -15,15 +15,15 @@ from admin.clients.queued import QueueCounter, QueuedMessages
 from admin.clients.view import ClusterView, follow_cluster
 from admin.clients.writing import Writer
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
-from contracts.errors import TopicError
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
-from contracts.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
 from kafkaio import Kafka
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
+from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
 
 _REFUSALS = {

@@ -13,15 +13,15 @@ from admin.clients.errors import ClusterTimeoutError, NotReadyError
 from admin.clients.writing import Writer
 from contracts import command_answer, session_event
 from contracts.command_answer import CommandAnswer
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_event import CommandGiven, Subscription
 from kafkaio import Kafka, KafkaException, Message
 from kafkaio.batches import follow
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets, from_end
-from kafkaio.timeouts import round_trip
 from kafkaio.topics import create_topics
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 TIMEOUT_SECONDS = 15.0
 """A gateway needs about ten seconds to take over another's sessions."""

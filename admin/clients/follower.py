@@ -12,15 +12,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol, cast
 
-from contracts.errors import RecordError
 from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import Batch
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.reader import LogReader
 from kafkaio.records import position_of, record_headers
-from kafkaio.timeouts import START_SECONDS, Backoff, round_trip
 from kafkaio.topics import partition_counts
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS, Backoff, round_trip
 
 log = logging.getLogger(__name__)
 

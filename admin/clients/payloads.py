@@ -7,12 +7,12 @@ from typing import Protocol
 from admin.clients.errors import NotFoundError, NotReadyError
 from admin.clients.retained import Place
 from contracts import retained_record
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from kafkaio import Kafka, KafkaException
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 
 
 class PayloadReader(Protocol):

@@ -15,19 +15,19 @@ from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS
 from admin.clients.errors import ClusterTimeoutError, NotReadyError, RejectedError
 from admin.clients.writing import Writer
 from contracts import delayed_record, publish_record
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.errors import TopicError
-from contracts.kafka_topics import MAX_PACKET_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.publish_record import PublishRecord
-from contracts.system_topics import SYSTEM_PREFIX
-from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka, KafkaException, TopicPartition
 from kafkaio.batches import follow
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import round_trip
 from kafkaio.topics import partition_count
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.formats.system_topics import SYSTEM_PREFIX
+from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, validate_topic
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 
 class MessagePublisher(Protocol):

@@ -10,7 +10,7 @@ from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import MessageProperties
 from contracts.retained_view import Retained, RetainedView, Verdict
-from contracts.system_topics import SYSTEM_PREFIX
+from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
 

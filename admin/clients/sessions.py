@@ -11,7 +11,6 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import session_record
 from contracts.application_progress import Progress, offsets_of
-from contracts.headers import QOS, RETAIN
 from contracts.session_record import (
     CONNECTED,
     KeptWill,
@@ -19,6 +18,7 @@ from contracts.session_record import (
     SessionRecord,
     WillPart,
 )
+from sluicemq.formats.headers import QOS, RETAIN
 
 SORTS: dict[str, Callable[[str, SessionRecord], object]] = {
     "client_id": lambda client_id, _: client_id,

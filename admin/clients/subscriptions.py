@@ -11,9 +11,9 @@ from itertools import groupby, islice, takewhile
 from admin.clients.names import SortedNames
 from admin.clients.search import is_pattern, matcher
 from contracts import subscription_record
-from contracts.errors import RecordError
 from contracts.subscription_record import APPLICATION_KIND, SEPARATOR, SubscriptionRecord
-from contracts.topics import SHARE_PREFIX, matches
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import SHARE_PREFIX, matches
 
 SORTS: dict[str, Callable[[SubscriptionRecord], object] | None] = {
     "filter": None,

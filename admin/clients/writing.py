@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.clients import new_producer
 from kafkaio.records import position_of
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 
 _ROUND_TRIPS = 8  # a new producer connects twice, and gets metadata and its id
 _POLL_SECONDS = 0.05  # short, because another thread's poll may serve our callback

@@ -21,11 +21,12 @@ from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.state_record import router_key, sink_key
 from kafkaio import Kafka
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _SESSION_COUNT_TTL_SECONDS = 5.0
 """How long the session count is cached, so that polling does not load Kafka."""

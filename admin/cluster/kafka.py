@@ -12,10 +12,10 @@ from typing import Any
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration, topic_administration
 from kafkaio import Kafka, KafkaException
-from kafkaio.errors import KafkaIOError
 from kafkaio.inspection import Group, Inspector
 from kafkaio.offsets import Offsets, Partition
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka.timeouts import round_trip
 
 __all__ = ["Group", "KafkaObserver", "Place"]
 

@@ -12,7 +12,7 @@ from admin.cluster.differences import differences
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from admin.formatting import counted, node_kind
 from contracts.state_record import COMBINED, COORDINATOR, EDGE, SESSION_SINK, FailingCheck, GatewayState
-from kafkaio.timeouts import SLOW_SECONDS
+from sluicemq.kafka.timeouts import SLOW_SECONDS
 
 _UNANSWERED = 10
 """More unanswered probes than this mean that the router has stalled (`coordinator.publishing.prober`)."""

@@ -12,12 +12,12 @@ from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
 from contracts.cluster_settings import KEY_PREFIX, RecordedSettings
-from contracts.errors import RecordError
 from contracts.state_record import ComponentState, GatewayState, RouterState, SinkState, unresponsive_after
 from kafkaio import OFFSET_BEGINNING, Kafka, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import Batch, last_per_key
 from kafkaio.reader import LogReader
-from kafkaio.timeouts import START_SECONDS, round_trip
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.timeouts import START_SECONDS, round_trip
 
 ALIVE, UNRESPONSIVE, STOPPED = "living", "silent", "stopped"
 """The values are part of the HTTP API."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from admin.cluster.kafka import KafkaObserver
 from admin.kafka_topics import Difference, compare
-from contracts.kafka_topics import MAX_PACKET_BYTES, KafkaTopic, KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.record_sizes import (
     RECORD_LIMIT,
     packet_limit,
@@ -15,6 +15,7 @@ from contracts.record_sizes import (
 )
 from contracts.state_record import EDGE
 from kafkaio.topics import configured_overrides
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 
 @dataclass(frozen=True)

@@ -13,9 +13,9 @@ from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
 from admin.demo.verdict import Arrival, Sent, Verdict, judge
 from admin.stack.gateway import MqttAddress
-from contracts.topics import matches
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.formats.topics import matches
 
 FILTERS = (TOPICS[0], "weather/+/temperature", "weather/#")
 """One of each kind: exact, `+` and `#`. They share no client, so nothing here depends on overlapping filters."""

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from contracts.topics import matches
+from sluicemq.formats.topics import matches
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,15 +36,13 @@ from admin.stack.valkey import ValkeyServer
 from admin.stack.wheel import build_wheel
 from admin.topic_audit import DEFAULT_PARTITIONS
 from configuration.startup import configured_text
-from contracts.archive import ArchiveFormat
-from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
-from contracts.record_sizes import (
-    LARGEST_PACKET_BYTES,
-)
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
 from kafkaio.topics import configured_overrides
+from sluicemq.formats.archive import ArchiveFormat
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 
 _READY_MARKS = {
     "kafka": kafka.STARTED,

@@ -22,7 +22,7 @@ from configuration.sources import FILE_VARIABLE
 from contracts.kafka_topics import KafkaTopics
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
-from kafkaio.connection import CONFIG_VARIABLE
+from sluicemq.kafka.connection import CONFIG_VARIABLE
 
 STARTED = "ROUTER STARTED"
 """The mark that the job prints when it routes or is ready as a standby."""

@@ -15,7 +15,7 @@ from admin.stack.java import LEAN_MEMORY
 from admin.stack.spark_cluster import SparkCluster
 from admin.stack.spark_submit import submit_command, submit_environment
 from admin.stack.supervisor import Part
-from contracts.archive import ArchiveFormat
+from sluicemq.formats.archive import ArchiveFormat
 
 STARTED = "SINK STARTED"
 """Printed when the job's queries are running."""

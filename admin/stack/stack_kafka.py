@@ -14,7 +14,7 @@ from admin.stack.supervisor import Part
 from admin.topic_audit import DEFAULT_PARTITIONS, TopicAudit, is_marker_retention, shared_topics
 from admin.topic_ordering import establish_rules
 from admin.topic_repair import apply_settings
-from contracts.kafka_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
 from contracts.record_sizes import (
     RECORD_LIMIT,
@@ -23,10 +23,11 @@ from contracts.record_sizes import (
 )
 from contracts.topic_overrides import OVERRIDES_VARIABLE, TopicOverrides
 from kafkaio import KafkaConnection
-from kafkaio.connection import CONFIG_VARIABLE
 from kafkaio.preflight import check_access
 from kafkaio.record_limits import check_packet_limit
 from kafkaio.topics import check_cleanup_policies, topics_command
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, MAX_PACKET_BYTES
+from sluicemq.kafka.connection import CONFIG_VARIABLE
 
 
 @dataclass(frozen=True)

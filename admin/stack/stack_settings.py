@@ -16,8 +16,8 @@ from contracts.cluster_settings import STORE, RecordedSetting
 from contracts.state_record import GatewayState, unresponsive_after
 from contracts.wall_clock import epoch_ms
 from kafkaio.agreement import Agreement
-from kafkaio.errors import SettingsConflictError
 from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.errors import SettingsConflictError
 from stores import StoreError, open_store
 from stores.store_id import IdentifiedStore
 

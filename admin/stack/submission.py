@@ -16,7 +16,7 @@ from admin.errors import UsageError
 from admin.stack.jars import connector_jars, delta_jars
 from admin.stack.spark_submit import installed_spark_home, package_folder, spark_defaults, spark_environment
 from admin.stack.submit_arguments import SubmitArguments, read_properties, split_arguments
-from contracts.archive import ArchiveFormat
+from sluicemq.formats.archive import ArchiveFormat
 
 
 class Job(StrEnum):

@@ -9,7 +9,7 @@ from pathlib import Path
 import javaproperties
 
 from admin.errors import UsageError
-from contracts.text_files import TextFileError, read_text
+from sluicemq.formats.text_files import TextFileError, read_text
 
 _SETTINGS = {
     "--master": "spark.master",

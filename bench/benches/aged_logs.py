@@ -16,11 +16,11 @@ from bench.stacks import KafkaAlone, kafka_alone
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
-from contracts.probe_record import PROBE_KEY
 from contracts.routed_record import ROUTED_HEADERS, encode_id
 from kafkaio import Kafka
 from kafkaio.offsets import first_ends
 from kafkaio.topics import create_topics
+from sluicemq.formats.message_table import PROBE_KEY
 
 _TARGET = at_most(15.0)
 _TOPIC, _PAYLOAD = "jobs", b"job"

@@ -21,10 +21,10 @@ from bench.processes import resident_bytes
 from bench.routes import NODE, mixed_filters, write_routes
 from bench.statistics import median
 from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import PublishRecord
 from contracts.retained_record import RetainedRecord, encode_headers
 from kafkaio.topics import create_topics
+from sluicemq.formats.message_table import PROBE_KEY
 
 _EMPTY, _FULL = "empty", "full"
 """Topic prefixes of two clusters on one broker, each with a coordinator and no router."""

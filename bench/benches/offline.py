@@ -10,7 +10,6 @@ from bench.figures import Figure, Result
 from bench.processes import CpuMeter, proportional_bytes, tree
 from bench.stacks import SinkStack, sink_stack
 from bench.store_watch import StoreWatch
-from contracts.headers import FILTER, ID, Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.persisted_record import encode_key
@@ -18,6 +17,7 @@ from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import TOPIC, encode_id
 from kafkaio.clients import new_producer
 from kafkaio.producing import produce_blocking
+from sluicemq.formats.headers import FILTER, ID, Headers
 
 _EACH = 10
 _PAYLOAD = 256

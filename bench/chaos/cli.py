@@ -26,7 +26,7 @@ from bench.chaos.report import closing_line, faults_table, recovery_table, verdi
 from bench.chaos.run import Chaos, Outcome
 from bench.chaos.timeline import Timeline
 from bench.secured_kafka import secured_kafka
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 BATCH_SECONDS = 20
 """The router's rollover interval: short, so that faults coincide with rollovers."""

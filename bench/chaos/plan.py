@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 
-from contracts.topics import matches, parse_share
 from edge.mqtt.protocol import ProtocolVersion
+from sluicemq.formats.topics import matches, parse_share
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _ROOT = "chaos"

@@ -7,8 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from configuration.model import Env, Section
-from contracts.kafka_topics import MAX_PACKET_BYTES
-from contracts.record_sizes import LARGEST_PACKET_BYTES
+from sluicemq.formats.message_topics import LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 
 
 class NodeSection(Section):

@@ -11,7 +11,7 @@ from configuration.values import (
     OptionalAddress,
     OptionalPath,
 )
-from contracts.kafka_topics import DEFAULT_PREFIX
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 
 class SharedSection(Section):

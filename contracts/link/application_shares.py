@@ -7,10 +7,10 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.errors import TopicError
 from contracts.link.messages import Event, Query, Request
 from contracts.routed_record import decode_route
-from contracts.topics import ShareFilter, parse_share, validate_filter
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import ShareFilter, parse_share, validate_filter
 
 
 def parse_group(group: str) -> ShareFilter:

@@ -7,9 +7,9 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.errors import RecordError
-from contracts.headers import Headers
 from contracts.link import messages
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import Headers
 
 PUBLISH = "publish"
 """The kind of a record that has the format of `tbmq.msg.all`."""

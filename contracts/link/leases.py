@@ -6,10 +6,10 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.errors import RecordError
 from contracts.link.envelope import SpoolPosition
 from contracts.link.messages import Event, Query, Request
 from contracts.link.port import BEST_EFFORT, Result
+from sluicemq.formats.errors import RecordError
 
 
 class Join(Request, frozen=True):

@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):

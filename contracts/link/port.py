@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
-from contracts.headers import Headers
 from contracts.link.messages import AnswerT, EventT, Query, Request
+from sluicemq.formats.headers import Headers
 
 
 class Log(StrEnum):

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import msgspec
 
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 SPOOLED = "spooled"
 """The record's kind."""

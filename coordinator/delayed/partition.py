@@ -5,12 +5,12 @@ from __future__ import annotations
 import logging
 
 from contracts import delayed_record
-from contracts.errors import RecordError
 from coordinator.delayed.timer_queue import TimerQueue
 from kafkaio import Message
 from kafkaio.batches import last_per_key
 from kafkaio.groups.role import Takeover
 from kafkaio.records import position_of, record_headers
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

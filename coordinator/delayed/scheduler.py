@@ -9,9 +9,7 @@ import logging
 from collections.abc import Callable, Collection
 
 from contracts import delayed_record, publish_record
-from contracts import headers as h
 from contracts.consumer_groups import schedulers_group
-from contracts.errors import RecordError
 from contracts.link.port import InboundMessage, Result
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
@@ -23,6 +21,8 @@ from kafkaio.groups.worker import GroupWorker
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
 from kafkaio.transactions import Transaction
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

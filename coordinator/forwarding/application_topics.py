@@ -9,9 +9,9 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
 from coordinator.services import Answer, Peer, Services
 from kafkaio import Kafka, KafkaException
-from kafkaio.errors import KafkaIOError
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
+from sluicemq.kafka.errors import KafkaIOError
 
 _BATCH = 500  # topics in one request
 _EXISTING = 1.0  # seconds before a topic without an end offset is suspected to be deleted

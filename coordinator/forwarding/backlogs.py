@@ -7,11 +7,11 @@ import threading
 from collections.abc import Iterable
 
 from contracts import persisted_record
-from contracts.errors import RecordError
 from contracts.partitioner import partition_of
 from contracts.persisted_log import Backlog
 from contracts.persisted_record import Event, Message, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
+from sluicemq.formats.errors import RecordError
 from stores.port import ClientBacklog, Store
 
 log = logging.getLogger(__name__)

@@ -6,7 +6,6 @@ import asyncio
 import logging
 
 from contracts import persisted_record, probe_record
-from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, Message
 from contracts.retained_record import is_copy
@@ -14,6 +13,7 @@ from contracts.shared_record import SOURCES
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

@@ -17,8 +17,8 @@ from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import Message, TopicPartition
 from kafkaio.batches import Batch, offset_of
-from kafkaio.errors import OffsetsRewoundError
 from kafkaio.reader import Change, LogReader
+from sluicemq.kafka.errors import OffsetsRewoundError
 from stores.port import Store
 
 _TICK = 0.5  # seconds between checks of the streams' timers

@@ -10,16 +10,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 from contracts.attachment_record import AttachmentRecord, StreamUpdate
 from contracts.consumer_groups import forwarders_group
-from contracts.errors import RecordError
 from contracts.link import messages
 from contracts.persisted_log import Position, Repeats
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.forwarder import Forwarder, OwnershipTerm
 from kafkaio import Message
 from kafkaio.batches import offset_of
-from kafkaio.errors import OffsetsRewoundError
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import OffsetsRewoundError
 from stores.errors import StoreUnavailableError
 from stores.port import Store
 

@@ -8,7 +8,6 @@ from threading import Event as Flag
 from typing import NamedTuple
 
 from contracts.client_marks import client_marks
-from contracts.errors import RecordError
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.cursor import decode_record
@@ -17,6 +16,7 @@ from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from sluicemq.formats.errors import RecordError
 
 _SCAN_BYTES = 16 << 20  # bounds the memory and the duration of one scan
 

@@ -15,8 +15,8 @@ from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.ranges import OffsetRangeReader
 from coordinator.forwarding.relay import Relay
 from coordinator.forwarding.writer import BestEffortWriter
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import first_ends
+from sluicemq.kafka.errors import KafkaNotReadyError
 from stores import open_store
 from stores.port import Store
 from telemetry.health import Failure

@@ -6,13 +6,13 @@ import logging
 from collections.abc import Mapping
 from functools import partial
 
-from contracts.errors import ContractError
 from contracts.link.envelope import wrap
 from contracts.link.messages import Event
 from coordinator.context import CoordinatorContext
 from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.logs import report
 from coordinator.services import Peer
+from sluicemq.formats.errors import ContractError
 
 log = logging.getLogger(__name__)
 

@@ -6,17 +6,17 @@ from dataclasses import replace
 from functools import lru_cache
 
 from contracts import publish_record
-from contracts.errors import RecordError
-from contracts.headers import PUBLISHED_AT, TRACE, Headers, first, text
 from contracts.link.envelope import Envelope
 from contracts.link.port import InboundMessage
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.shared_record import RecordHeaders
-from contracts.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
-from contracts.topics import EXCLUSIVE_PREFIX, validate_topic
 from contracts.wall_clock import epoch_ms
 from contracts.will_record import Will
 from coordinator.publishing.delayed_publisher import SpooledMessage
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import PUBLISHED_AT, TRACE, Headers, first, text
+from sluicemq.formats.system_topics import BROKERS, SYSTEM_PREFIX, is_bridge_state
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, validate_topic
 
 _PLAIN_HEADERS = len(encode_headers(PublishRecord("", b"")))
 _CACHED, _CACHED_BYTES = 4_096, 256  # sets of headers, and the size of each (I10)

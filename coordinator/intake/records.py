@@ -12,8 +12,6 @@ from contracts import (
     state_record,
     subscription_record,
 )
-from contracts.errors import ContractError, RecordError
-from contracts.headers import Headers
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition, read_envelope
 from contracts.link.leases import Fence, Join, Leave
@@ -23,12 +21,14 @@ from contracts.link.spooled import SPOOLED, unpack
 from contracts.routed_record import decode_route
 from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, WillBegun
 from contracts.shared_record import RecordHeaders
-from contracts.topics import validate_filter
 from contracts.wall_clock import epoch_ms
 from coordinator.intake.publishes import checked_will, read_publish
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.topics import validate_filter
 
 NO_ENVELOPE = Envelope("", "")
 _SUBSCRIPTION_BYTES = 1_000_000  # that topic has Kafka's default limit; `Transaction` checks the others

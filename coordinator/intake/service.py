@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 
 from contracts.consumer_groups import intake_group
-from contracts.kafka_topics import NODE_ID_PATTERN, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.link.leases import EdgeRecord
 from contracts.link.port import InboundMessage, Result
 from contracts.partitioner import partition_of
@@ -26,6 +26,7 @@ from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
+from sluicemq.formats.message_topics import NODE_ID_PATTERN
 
 _IDLE = 0.2  # seconds that a poll may wait; only rebalances, leases and stopping depend on it
 _SWEEP = 0.2  # seconds between looks at the edges without records, so that a batch costs nothing for them

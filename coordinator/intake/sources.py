@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from contracts import session_event
-from contracts.errors import ContractError
 from contracts.link import messages
 from contracts.link.envelope import Envelope, SpoolPosition
 from contracts.link.leases import (
@@ -28,6 +27,7 @@ from contracts.wall_clock import epoch_ms
 from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
 from coordinator.publishing.batch_publisher import Prepared
 from kafkaio import Message
+from sluicemq.formats.errors import ContractError
 
 log = logging.getLogger(__name__)
 

@@ -11,15 +11,15 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from contracts import state_record
-from contracts.errors import RecordError
 from contracts.link.port import InboundMessage
 from contracts.retained_view import RetainedView
 from contracts.state_record import GatewayState, gateway_key
-from contracts.system_topics import BROKER
 from contracts.wall_clock import epoch_ms
 from coordinator.monitoring.broker_values import BrokerValues
 from coordinator.monitoring.node_list import LiveNodes
 from kafkaio.batches import Batch
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.system_topics import BROKER
 from telemetry.node.event_loop import Periodic
 from telemetry.node.system_topics import SystemPublisher
 from telemetry.version import installed_version

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Sequence
 
 from kafkaio import Kafka, KafkaException
 from kafkaio.log_lag import LogLag
-from kafkaio.timeouts import round_trip
 from kafkaio.topic_cache import TopicCache
+from sluicemq.kafka.timeouts import round_trip
 from stores import StoreError, open_store
 from stores.port import Store
 from telemetry.health import Failure

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable
 
 from contracts.link.port import InboundMessage
-from contracts.system_topics import BROKERS
 from coordinator.services import Peer, Services
+from sluicemq.formats.system_topics import BROKERS
 from telemetry.node.event_loop import Periodic
 from telemetry.node.system_topics import SystemPublisher
 

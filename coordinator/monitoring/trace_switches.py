@@ -6,11 +6,11 @@ import logging
 import time
 
 from contracts import trace_record
-from contracts.errors import RecordError
 from contracts.link.monitoring import RepeatTraces, TraceSwitched
 from contracts.trace_record import LONGEST_SECONDS, MAX_TRACES, TraceSwitch
 from coordinator.services import Peer, Services
 from kafkaio.batches import Batch, last_per_key
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

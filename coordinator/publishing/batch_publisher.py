@@ -10,25 +10,25 @@ from functools import partial
 from typing import NamedTuple
 
 from contracts import delayed_record, retained_record, session_event
-from contracts.errors import TopicError
-from contracts.headers import PACKET_ID, ROUTES, Headers
-from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.link.port import InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.publish_record import packet_id_header
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
-from contracts.will_record import WILL
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.delayed_publisher import DelayedPublisher, DelayedSlot, SpooledMessage
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header, RouteHeaders
 from kafkaio import KafkaError, Message
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.producing import OnDelivery
 from kafkaio.record_limits import record_limit
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.formats.topics import DELAYED_PREFIX
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 Delivered = Callable[[int, KafkaError | None, Message], None]
 """Gets a delivery report, after the index of the message that the record belongs to."""
@@ -82,7 +82,7 @@ class BatchPublisher:
                 outcomes.append(
                     Result(f"{size} bytes exceed the cluster's limit; see NETTY_MAX_PAYLOAD_SIZE")
                 )
-            elif message.topic.startswith(delayed_record.DELAYED_PREFIX):
+            elif message.topic.startswith(DELAYED_PREFIX):
                 outcomes.append(self._delay(message, delayed))
                 delayed += isinstance(outcomes[-1], Prepared)
             elif isinstance(routes, RoutesTooLargeError):

@@ -6,11 +6,11 @@ import uuid
 from typing import NamedTuple
 
 from contracts import delayed_record
-from contracts.headers import PUBLISHED_AT, first
 from contracts.link.port import InboundMessage
 from contracts.ordering import TopicPartitioner
 from contracts.wall_clock import epoch_ms
 from coordinator.publishing.delayed_quota import DelayedQuota
+from sluicemq.formats.headers import PUBLISHED_AT, first
 
 
 class DelayedSlot(NamedTuple):

@@ -6,7 +6,6 @@ import threading
 from collections.abc import Collection, Mapping
 
 from contracts import delayed_record
-from contracts import headers as h
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import packet_id_header
 from contracts.session_event import InboundExchange
@@ -14,6 +13,7 @@ from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets, Partition
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of, record_headers
+from sluicemq.formats import headers as h
 
 Begun = tuple[str, InboundExchange]
 """A client id and one of its exchanges."""

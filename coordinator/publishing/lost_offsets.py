@@ -12,19 +12,19 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from contracts import retained_record, state_record
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KEY
 from contracts.routed_record import decode_route
 from contracts.state_record import GatewayState, RouterState
 from kafkaio import Kafka, KafkaException, Message
 from kafkaio.clients import new_producer
-from kafkaio.errors import KafkaNotReadyError, OffsetsRewoundError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
-from kafkaio.timeouts import START_SECONDS
 from kafkaio.topics import partition_counts
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka.errors import KafkaNotReadyError, OffsetsRewoundError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 log = logging.getLogger(__name__)
 

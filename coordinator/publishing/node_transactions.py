@@ -13,18 +13,18 @@ from functools import partial
 from typing import NamedTuple
 
 from contracts import session_event
-from contracts.errors import RecordError
 from contracts.link.port import Result
 from coordinator.context import CoordinatorContext
 from coordinator.fencing import node_transactional_id
 from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
 from kafkaio import KafkaError, Message, Producer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking
 from kafkaio.ranges import RangeReader
 from kafkaio.records import position_of
 from kafkaio.transactions import TIMEOUT_MS, Transaction, fencing_producer, transaction
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 # A dead node's open transaction holds up readers until it times out, so a quick Kafka gets the shortest timeout.
 _TIMEOUTS_MS = (2_000, 8_000, TIMEOUT_MS)

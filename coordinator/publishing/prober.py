@@ -14,8 +14,8 @@ from coordinator.publishing.router_view import RouterView
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
-from kafkaio.errors import KafkaIOError, OffsetsRewoundError
 from kafkaio.records import position_of
+from sluicemq.kafka.errors import KafkaIOError, OffsetsRewoundError
 
 log = logging.getLogger(__name__)
 

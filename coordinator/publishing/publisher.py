@@ -13,8 +13,6 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.headers import Headers
 from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.record_sizes import record_bytes, room_for_routes
@@ -28,6 +26,8 @@ from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLar
 from coordinator.subscriptions.route_headers import Header
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.barrier import LogBarrier
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.topics import DELAYED_PREFIX
 
 Release = Callable[[list[InboundMessage]], None]
 

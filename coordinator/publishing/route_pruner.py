@@ -9,10 +9,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 
-from contracts.probe_record import PROBE_KEY, encode_fence_headers
+from contracts.probe_record import encode_fence_headers
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
+from sluicemq.formats.message_table import PROBE_KEY
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from functools import partial
 
 from contracts import probe_record
-from contracts.errors import RecordError
 from contracts.link.publishing import GetPublishEnds, ProbeAnswered, PublishEnds, RecoverExchanges
 from contracts.ordering import TopicPartitioner
 from coordinator.context import CoordinatorContext
@@ -31,6 +30,7 @@ from kafkaio.end_offsets import EndOffsets
 from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
 from kafkaio.tail import LogTail
+from sluicemq.formats.errors import RecordError
 from telemetry.announcements import announce
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from contracts.errors import RecordError
 from contracts.routed_record import decode_id
 from kafkaio import Message
 from kafkaio.batches import offset_of
+from sluicemq.formats.errors import RecordError
 
 
 def compact_retained(batches: Iterable[list[Message]]) -> list[Message]:

@@ -15,7 +15,7 @@ from itertools import count
 from typing import NamedTuple
 
 from contracts.link.retained import RetainedFilter, filter_weight
-from contracts.topics import Shape, candidate_keys, shape_of
+from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _REMEMBERED = (
     20_000  # more than can be made between a publish's barrier and its append, unless its node stalls

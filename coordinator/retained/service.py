@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable, Collection
 
 from contracts import publish_record
-from contracts.errors import RecordError
 from contracts.link.retained import (
     CancelRetainedRead,
     NextRetainedPage,
@@ -30,6 +29,7 @@ from kafkaio import KafkaError, Message
 from kafkaio.barrier import LogBarrier
 from kafkaio.records import position_of, record_headers
 from kafkaio.tail import LogTail
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,6 @@ import asyncio
 import logging
 
 from contracts import retained_record
-from contracts.errors import RecordError
 from contracts.retained_record import RetainedRecord
 from contracts.retained_view import RetainedView, Verdict
 from contracts.wall_clock import epoch_ms
@@ -14,6 +13,7 @@ from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
 from kafkaio import Message
 from kafkaio.records import position_of, record_headers
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

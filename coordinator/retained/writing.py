@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from contracts import retained_record
-from contracts.headers import Headers
 from contracts.retained_record import RetainedRecord
 from kafkaio import KafkaError
 from kafkaio.appender import Appender
+from sluicemq.formats.headers import Headers
 
 Done = Callable[[KafkaError | None], None]
 

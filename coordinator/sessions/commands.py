@@ -11,8 +11,8 @@ from contracts.session_record import SessionRecord, subscription_key
 from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
-from contracts.topics import is_exclusive
 from coordinator.sessions.effects import Effect, Reply, Store, Subscribe, Unsubscribe
+from sluicemq.formats.topics import is_exclusive
 
 SUCCESS, NO_SUBSCRIPTION_EXISTED = 0x00, 0x11
 IMPLEMENTATION_SPECIFIC, FILTER_INVALID = 0x83, 0x8F

@@ -16,7 +16,7 @@ from contracts.session_record import SessionRecord
 from coordinator.sessions.leases import Leases
 from kafkaio import Kafka, KafkaException, Producer
 from kafkaio.clients import new_best_effort_producer
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -6,8 +6,8 @@ from contracts.session_event import APPLICATION, ConnectRequested, Subscription
 from contracts.session_record import CONNECTED, SessionRecord
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND
-from contracts.topics import is_exclusive
 from coordinator.sessions.effects import Effect, Subscribe
+from sluicemq.formats.topics import is_exclusive
 
 LATE_MS = 2_000
 """A younger CONNECT is ordered by the log alone, so clock skew below this rejects no client."""

@@ -7,14 +7,14 @@ import threading
 import time
 from typing import NamedTuple
 
-from contracts.errors import RecordError
 from contracts.link.leases import EdgeRecord, decode_edge
 from coordinator.sessions.ownership import Process
 from kafkaio import KafkaException, Message
 from kafkaio.batches import Batch, last_per_key
 from kafkaio.offsets import Offsets
 from kafkaio.shared_reader import SharedReader
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -12,9 +12,9 @@ from coordinator.errors import DuplicateNodeError
 from coordinator.sessions.leases import Leases
 from coordinator.sessions.membership import processes_of
 from coordinator.sessions.ownership import Process
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupDescriber
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 _INTERVAL = 0.1  # seconds between queries
 _MARGIN = 2.0  # seconds that the coordinator may be late in expiring a session

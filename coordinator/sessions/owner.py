@@ -24,9 +24,9 @@ from coordinator.sessions.session_count import SessionCountReader
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import KafkaException
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
+from sluicemq.kafka.errors import KafkaNotReadyError
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)

@@ -318,9 +318,8 @@ class Ownership:
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
         """End up to `most` expired sessions, oldest first; also publish due wills and delete what is due."""
         effects: list[Effect] = [*self.removals.due(now_ms), *self._wills.due(now_ms, most, MOST_WILL_BYTES)]
-        for client_id in self._leftovers.due(now_ms, most):
-            if (session := self._sessions.get(client_id)) is None or not session.is_persistent:
-                effects.append(Clear(client_id))
+        leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
+        effects += (Clear(one) for one, session in leftovers if session is None or not session.is_persistent)
         room = MOST_WILL_BYTES
         while self._expiries and self._expiries[0][0] <= now_ms and most > 0 and room > 0:
             if len(effects) >= MOST_EFFECTS:

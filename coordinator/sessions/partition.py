@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 from typing import cast
 
 from contracts import removal_record, session_event, session_record
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.session_census import Census
 from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEvent
@@ -22,6 +21,7 @@ from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
 from kafkaio.groups.role import Takeover
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from contracts import publish_record
-from contracts.errors import RecordError
 from contracts.persisted_record import Message
 from coordinator.forwarding.backlogs import Backlogs
 from coordinator.sessions.effects import Release
+from sluicemq.formats.errors import RecordError
 
 
 class Releases:

@@ -20,9 +20,9 @@ from coordinator.sessions.transactions import Transactions
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.dispatcher import Dispatcher
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupDescriber
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 _JOIN_ROUND_TRIPS = 40  # to connect, for a rebalance's two rounds, and to see the result
 

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from contracts.session_census import Census, decode
 from kafkaio import Kafka, TopicPartition
 from kafkaio.clients import new_consumer
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 
 _ANSWER = 2.0  # seconds; the owner's thread waits for it
 

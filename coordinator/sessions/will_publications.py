@@ -10,13 +10,11 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from contracts import headers as h
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import InboundMessage, Result
 from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.wall_clock import epoch_ms
-from contracts.will_record import WILL
 from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
 from coordinator.sessions.effects import PublishWill
 from kafkaio import Kafka, Message
@@ -24,6 +22,8 @@ from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
 from kafkaio.transactions import Transaction
+from sluicemq.formats import headers as h
+from sluicemq.formats.headers import WILL
 
 log = logging.getLogger(__name__)
 

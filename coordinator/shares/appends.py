@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
-from contracts.record_sizes import LARGEST_RECORD_BYTES
 from coordinator.shares.dispatch import Deliver
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Decided, Records
@@ -16,6 +15,7 @@ from kafkaio.clients import new_producer
 from kafkaio.producing import OnDelivery
 from kafkaio.records import position_of
 from kafkaio.transactions import RecordWriter
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _CONNECT = 1.0  # seconds; if Kafka is slower, the first append waits instead
 _SETTINGS = {

@@ -23,8 +23,8 @@ from coordinator.subscriptions.groups import Member
 from coordinator.subscriptions.view import SubscriptionView
 from kafkaio import TopicPartition
 from kafkaio.groups.role import GroupBatch
-from kafkaio.timeouts import RoundTrip
 from kafkaio.transactions import Transaction
+from sluicemq.kafka.timeouts import RoundTrip
 
 INTERVAL = 1.0
 """Seconds that a position waits for its commit."""

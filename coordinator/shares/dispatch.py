@@ -16,7 +16,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
 
-from contracts.errors import RecordError
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
@@ -29,6 +28,7 @@ from contracts.shared_record import (
     is_of_dispatcher,
 )
 from coordinator.subscriptions.groups import Member
+from sluicemq.formats.errors import RecordError
 
 PORTION = 500  # parked messages in one transaction …
 PORTION_BYTES = 8 << 20  # … and their bytes

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from contracts import shared_record
-from contracts.errors import RecordError
 from contracts.share_strategies import Strategies
 from coordinator.shares.dispatch import Dispatch, Write, is_repeatable
 from kafkaio import Message
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

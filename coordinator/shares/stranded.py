@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
 from contracts import persisted_record
-from contracts.errors import RecordError
 from contracts.persisted_log import Backlog
 from contracts.persisted_record import Event, EventKind
 from coordinator.shares.appends import Queued
@@ -25,6 +24,7 @@ from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 
 _ACKNOWLEDGEMENTS = 0.1  # seconds for those that are under way; the dispatcher waits meanwhile
 _TICK = 0.02  # seconds between reads

@@ -8,7 +8,7 @@ after compaction, a rejected claim may precede it.
 from __future__ import annotations
 
 from contracts.subscription_record import HELD
-from contracts.topics import is_exclusive
+from sluicemq.formats.topics import is_exclusive
 
 
 class ExclusiveClaims:

@@ -13,7 +13,7 @@ from contracts.kafka_topics import application_suffix
 from contracts.publish_record import RouteHit, join_route_rows, route_rows
 from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
-from contracts.topics import Shape, candidate_keys, shape_of
+from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
 SMALL_HEADER_BYTES = 4_096  # only these are cached, or the cache could take gigabytes

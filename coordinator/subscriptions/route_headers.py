@@ -10,7 +10,7 @@ from contracts import retained_record
 from contracts.record_sizes import room_for_routes
 from coordinator.subscriptions.pending_routes import SMALL_HEADER_BYTES, PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.view import SubscriptionView
-from kafkaio.errors import KafkaNotReadyError
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 _STEP = 10.0  # seconds for the event loop to answer
 _BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wait for the next

@@ -6,16 +6,16 @@ import logging
 from collections.abc import Iterable, Iterator
 
 from contracts import subscription_record
-from contracts.errors import RecordError
 from contracts.route_table import routes_of
 from contracts.subscription_record import NODE_KIND, SubscriptionRecord
-from contracts.topics import EXCLUSIVE_PREFIX
 from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
 from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.locations import Location, Locations
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import Message
 from kafkaio.batches import last_per_key, offset_of
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

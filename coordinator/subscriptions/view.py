@@ -9,10 +9,10 @@ from collections.abc import Callable
 
 from coordinator.subscriptions.groups import ShareGroups
 from kafkaio import Kafka
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.tail import LogTail
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 _POLL = 0.1  # seconds between checks for shutdown
 

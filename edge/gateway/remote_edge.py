@@ -8,7 +8,6 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 
 from contracts.link.leases import LeaseExpired
-from contracts.record_sizes import LARGEST_RECORD_BYTES
 from edge.gateway.context import EdgeContext
 from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.gateway import Edge
@@ -22,7 +21,8 @@ from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.settings.config import GatewayConfig
 from kafkaio.appender import Appender
 from kafkaio.role_topics import create_edge_topics
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.counters import Counters
 from telemetry.node.indicators import Indicators
 

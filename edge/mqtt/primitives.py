@@ -4,10 +4,10 @@ Reading goes through a ``Cursor`` over the body of one packet; every fault is a 
 Writing goes through the ``encode_*`` functions; a value that does not fit is a ``LocalProtocolError``.
 """
 
-from contracts.errors import TopicError
-from contracts.topics import validate_topic
 from edge.mqtt.errors import LocalProtocolError, malformed
 from edge.mqtt.protocol import MAXIMUM_REMAINING_LENGTH
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import validate_topic
 
 _MAXIMUM_LENGTH = 0xFFFF
 """Strings and binary data carry a length of two bytes."""

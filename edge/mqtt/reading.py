@@ -6,8 +6,6 @@ A reader gets the first byte, the body and the version, and knows nothing of a c
 
 from collections.abc import Callable, Iterator
 
-from contracts.errors import TopicError
-from contracts.topics import SHARE_PREFIX, canonical_filter, validate_filter, validate_topic
 from edge.mqtt.errors import RemoteProtocolError, malformed, violation
 from edge.mqtt.packets import (
     Auth,
@@ -32,6 +30,8 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties, read_properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading_connect import read_connect
 from edge.mqtt.reason_codes import ALLOWED_CODES, SUBACK_CODES_V3, ReasonCode, reason_of_return_code
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import SHARE_PREFIX, canonical_filter, validate_filter, validate_topic
 
 V5 = ProtocolVersion.V5
 

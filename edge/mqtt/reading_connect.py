@@ -3,14 +3,14 @@
 Errors include the version to respond in, because none has been negotiated yet.
 """
 
-from contracts.errors import TopicError
-from contracts.topics import validate_topic
 from edge.mqtt.errors import RemoteProtocolError, malformed, violation
 from edge.mqtt.packets import Connect, Will
 from edge.mqtt.primitives import Cursor
 from edge.mqtt.properties import NO_PROPERTIES, WILL, read_properties
 from edge.mqtt.protocol import BRIDGE_FLAG, PROTOCOL_NAMES, PacketType, ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import validate_topic
 
 V3_1 = ProtocolVersion.V3_1
 V5 = ProtocolVersion.V5

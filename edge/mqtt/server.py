@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import ClassVar
 
-from contracts.topics import SHARE_PREFIX
 from edge.mqtt.connection import Connection
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError, violation
 from edge.mqtt.events import (
@@ -40,6 +39,7 @@ from edge.mqtt.reason_codes import ReasonCode, connack_code, return_code
 from edge.mqtt.states import Side, State
 from edge.mqtt.topic_aliases import SentAliases
 from edge.mqtt.wire import UNLIMITED_PACKET_SIZE, Handler, explained
+from sluicemq.formats.topics import SHARE_PREFIX
 
 __all__ = ["ServerConnection", "ServerLimits"]
 

@@ -7,8 +7,6 @@ it is only diagnostic (a reason code in MQTT 3.1.1), and rejected if omitting it
 from collections.abc import Callable
 from typing import Any
 
-from contracts.errors import TopicError
-from contracts.topics import validate_filter
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.packets import (
     Auth,
@@ -40,6 +38,8 @@ from edge.mqtt.primitives import (
 from edge.mqtt.properties import NO_PROPERTIES, WILL, Properties, encode_properties
 from edge.mqtt.protocol import BRIDGE_FLAG, PROTOCOL_NAMES, PacketType, ProtocolVersion
 from edge.mqtt.reason_codes import ALLOWED_CODES, return_code, suback_code
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import validate_filter
 
 V5 = ProtocolVersion.V5
 _NAMES = {version: name for (name, _level), version in PROTOCOL_NAMES.items()}

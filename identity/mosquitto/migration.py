@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from contracts.topics import stays_within_level
 from identity.answers import Rules
 from identity.credentials import ANONYMOUS, BasicCredentials, Credentials, X509Credentials, is_anonymous
 from identity.credentials_import import CredentialsImport
@@ -21,6 +20,7 @@ from identity.passwords import check_hash
 from identity.patterns import USERNAME
 from identity.rules import placeholders
 from identity.stored_credentials import StoredCredentials
+from sluicemq.formats.topics import stays_within_level
 
 _SUBJECT = re.compile(r"(?:\A|,)CN=")
 

@@ -22,8 +22,8 @@ from kafkaio.groups.writers import Writers
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.shared_clients import shared_clients
-from kafkaio.timeouts import round_trip
 from kafkaio.transactions import transaction
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from kafkaio.connection import Kafka
 from kafkaio.shared_clients import shared_clients
+from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 

@@ -11,10 +11,10 @@ from typing import Generic, Protocol, TypeVar
 
 from confluent_kafka import Message, TopicPartition
 
-from kafkaio.connection import Kafka
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.transactions import Transaction
+from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 
 from confluent_kafka import KafkaException
 
-from kafkaio.errors import KafkaIOError
-from kafkaio.timeouts import Backoff
+from sluicemq.kafka.errors import KafkaIOError
+from sluicemq.kafka.timeouts import Backoff
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)

@@ -20,11 +20,11 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, State
 from kafkaio.groups.stalls import Stalls
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)

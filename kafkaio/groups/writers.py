@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from confluent_kafka import Producer
 
-from kafkaio.connection import Kafka
 from kafkaio.transactions import fencing_producer
+from sluicemq.kafka.connection import Kafka
 
 _SPARE_IDS = 3  # one is used up for each broker that takes an unreplicated destination down with it
 

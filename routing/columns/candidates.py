@@ -1,4 +1,4 @@
-"""Candidate keys: for a topic, the one filter of each shape that can match it (contracts.topics.candidate_keys).
+"""Candidate keys: for a topic, the one filter of each shape that can match it (sluicemq.formats.topics.candidate_keys).
 
 Typical systems have a few shapes of moderate depth. Each gets its own expression, which compiles to Java code. Any
 others share one generic expression over a literal array of shapes: interpreted and slower, but of constant plan size.
@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.probe_record import PROBE_KEY
-from contracts.topics import Shape
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.formats.topics import Shape
 
 MAX_COMPILED_SHAPES = 32
 """Each costs a few hundred bytes of Java code in one method, and the JVM compiles no method beyond 8,000."""

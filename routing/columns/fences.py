@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
 from contracts.probe_record import PROBE_KIND
 from routing.failures import FENCED
+from sluicemq.formats import headers as h
 
 
 def check_fence(fences_from: Mapping[int, int]) -> Column:

@@ -18,21 +18,21 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
-from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import RULE_STRIDE, RULES, is_of_rule, partition_at_source
 from kafkaio import KafkaConnection
-from kafkaio.errors import KafkaIOError
 from routing.errors import RoutingError
 from routing.failures import Failure
 from routing.hooks.hooks import Hooks
 from routing.hooks.reports import KAFKA_ONLY
-from routing.messages.filters import NamedFilter
 from routing.replay.records import read_range
 from routing.routes.kafka import RouteLog
-from routing.transforms.messages import without_probes
 from routing.transforms.publishes import read_publishes
+from sluicemq.columns.filters import NamedFilter
+from sluicemq.columns.messages import without_probes
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import ContractError
+from sluicemq.kafka.errors import KafkaIOError
 
 SEARCHED_RECORDS = 100_000
 """How far back each partition is searched."""

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from contracts.routed_record import MAX_RULES
-from contracts.text_files import MIB, TextFileError, read_text
 from routing.errors import HooksError
+from sluicemq.formats.text_files import MIB, TextFileError, read_text
 
 DROP, SKIP = "drop", "skip"
 """When a transformation fails on a message: the message is dropped, or it passes unchanged."""

@@ -17,15 +17,15 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from contracts import hook_failure_record
-from contracts.errors import RecordError
 from contracts.hook_failure_record import HookFailure
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException
-from kafkaio.errors import KafkaIOError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.topics import create_topics
 from routing.metrics import PREFIX
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaIOError
 from telemetry.escaping import printable
 from telemetry.health import Failure
 

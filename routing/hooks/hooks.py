@@ -11,11 +11,6 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
-from routing.columns.headers import HEADERS_DDL
-from routing.columns.offsets import before_offsets
 from routing.errors import HooksError
 from routing.hooks.analysis import describe_error, lenient
 from routing.hooks.configuration import HooksConfiguration, Rule, read_configuration
@@ -23,6 +18,9 @@ from routing.hooks.messages import as_messages, as_publishes
 from routing.hooks.rules import apply_rules
 from routing.hooks.transformations import handle_failures, load_lookup, transform
 from routing.transforms.publishes import read_publishes
+from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.columns.offsets import before_offsets
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _RECORDS_DDL = (
     f"key binary, value binary, headers {HEADERS_DDL}, partition int, offset bigint, timestamp timestamp"

@@ -11,16 +11,14 @@ from collections.abc import Collection
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
-from contracts.publish_record import ROUTES_DDL
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from routing.columns.candidates import is_unlisted
-from routing.columns.header_values import header_number, header_text, header_value, user_properties
-from routing.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
-from routing.columns.validity import is_topic_name
 from routing.transforms.publishes import has_room
+from sluicemq.columns.header_values import header_number, header_text, header_value, user_properties
+from sluicemq.columns.headers import HEADERS_DDL, USER_PROPERTIES_DDL, user_property_header
+from sluicemq.columns.validity import is_topic_name
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import ROUTES_DDL
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 WRITABLE = {
     "topic": "string",
@@ -97,7 +95,7 @@ def as_publishes(messages: DataFrame, changed: Collection[str], exact_guard: boo
 
 
 def is_topic(topic: Column) -> Column:
-    """Whether a hook may give a message this topic: a topic name (contracts.topics) that does not begin with `$`."""
+    """Whether a hook may give a message this topic: a topic name that does not begin with `$`."""
     return is_topic_name(topic) & ~is_unlisted(topic)
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.publish_record import ROUTES_DDL
 from contracts.route_table import KAFKA
-from routing.columns.headers import HEADERS_DDL
+from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.formats.message_table import ROUTES_DDL
 
 KAFKA_ONLY = "\0\0"
 """Topic prefix of a row that goes only to a Kafka topic, so that no filter matches it and no hook sees it."""

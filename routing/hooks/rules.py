@@ -14,10 +14,6 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.publish_record import ROUTES_DDL
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from contracts.route_table import KAFKA
 from contracts.routed_record import RULE_STRIDE, RULES
 from routing.errors import HooksError
@@ -28,6 +24,8 @@ from routing.hooks.guarding import reject_functions
 from routing.hooks.messages import SOURCE, WRITABLE, is_topic, matching_hits, with_properties
 from routing.hooks.reports import KAFKA_ONLY, as_report
 from routing.transforms.publishes import has_room
+from sluicemq.formats.message_table import ROUTES_DDL
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
 _FORM = "write SELECT … AS topic, … AS payload FROM messages WHERE …"
 _PUBLISH = ("topic", "value", "headers", "partition", "offset", "hits")

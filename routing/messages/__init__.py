@@ -1,6 +1,4 @@
-"""MQTT messages as a DataFrame: read from `tbmq.msg.all`, written to `tbmq.msg.inbox`.
+"""The data source `mqtt_messages`, which reads `tbmq.msg.all` and writes `tbmq.msg.inbox`.
 
-filters, selection, publishing      native expressions, for `sluicemq.spark`
-datasource, readers, rows, writer   the data source `mqtt_messages`, which runs Python but needs no connector
-inbox                               what both writers check first
+Unlike `sluicemq.spark`, it runs Python for each message, but needs no connector.
 """

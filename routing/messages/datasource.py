@@ -20,16 +20,18 @@ from pyspark.sql.datasource import (
 )
 from pyspark.sql.types import BinaryType, NullType, StringType, StructType
 
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from contracts.message_table import MESSAGES_TABLE_DDL
+from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
-from routing.messages.filters import NamedFilter
-from routing.messages.inbox import check_inbox, published_columns
+from routing.messages.inbox import check_inbox
 from routing.messages.writer import BatchInboxWriter, StreamInboxWriter
-from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.kafka import RouteLog
 from routing.routes.log_stream import LogPart
+from sluicemq.columns.filters import NamedFilter
+from sluicemq.columns.published import published_columns
+from sluicemq.formats.message_table import MESSAGES_TABLE_DDL
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.moments import EARLIEST, LATEST, Moment
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -46,7 +48,7 @@ class MqttMessages(DataSource):
         check_access: `false` skips a reader's check of credentials and ACLs.
         topic_prefix: The Kafka topic prefix; by default `tbmq`.
         topic: Read only messages that match this MQTT filter; by default all, including `$SYS`.
-        start, end: Log positions (routing.moments); by default earliest and latest. A stream starts at latest.
+        start, end: Log positions (sluicemq.formats.moments); by default earliest and latest. A stream starts at latest.
         qos, retain: For written rows without their own; by default 0 and false.
     """
 
@@ -56,7 +58,7 @@ class MqttMessages(DataSource):
         return "mqtt_messages"
 
     def schema(self) -> str:
-        """contracts.message_table."""
+        """sluicemq.formats.message_table."""
         check_options(self.options, self.name(), _READ_OPTIONS)
         self._filter()
         return MESSAGES_TABLE_DDL

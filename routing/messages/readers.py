@@ -9,12 +9,12 @@ from pyspark.sql.datasource import InputPartition
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
-from contracts.topics import matches
 from routing.messages.rows import message_rows
-from routing.moments import Moment
 from routing.routes.kafka import RouteLog
 from routing.routes.log_stream import LogPart, LogStreamReader
 from routing.routes.views import batches_of
+from sluicemq.formats.moments import Moment
+from sluicemq.formats.topics import matches
 
 
 class MessagesStreamReader(LogStreamReader):

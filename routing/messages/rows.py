@@ -1,19 +1,18 @@
-"""Decodes records of `tbmq.msg.all` into rows of contracts.message_table, matching `read_messages`."""
+"""Decodes records of `tbmq.msg.all` into rows of sluicemq.formats.message_table, matching `read_messages`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from contracts import headers as h
-from contracts.errors import RecordError
-from contracts.message_table import HIGHEST_AT_MS
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import decode_routes
-from contracts.will_record import WILL
 from kafkaio import Message
-from routing.moments import record_time
 from routing.routes.kafka import RouteLog
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.headers import WILL
+from sluicemq.formats.message_table import HIGHEST_AT_MS, PROBE_KEY
+from sluicemq.formats.moments import record_time
 
 _UINT32 = 0xFFFF_FFFF
 _Value = TypeVar("_Value")

@@ -9,17 +9,16 @@ from typing import Any
 from pyspark.sql import Row
 from pyspark.sql.datasource import DataSourceStreamWriter, DataSourceWriter, WriterCommitMessage
 
-from contracts import headers as h
-from contracts.delayed_record import DELAYED_PREFIX, parse_delayed
+from contracts.delayed_record import parse_delayed
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, MessageProperties, property_headers
-from contracts.record_sizes import LARGEST_RECORD_BYTES
-from contracts.system_topics import SYSTEM_PREFIX
-from contracts.topics import EXCLUSIVE_PREFIX, MAX_TOPIC_BYTES, validate_topic
 from kafkaio import Kafka, KafkaError, KafkaException
 from kafkaio.clients import new_producer
 from kafkaio.producing import produce_blocking
-from routing.messages.inbox import HIGHEST
-from routing.messages.publishing import REJECTION
+from sluicemq.columns.published import HIGHEST, REJECTION
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.formats.system_topics import SYSTEM_PREFIX
+from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX, MAX_TOPIC_BYTES, validate_topic
 
 _PRODUCER = {"message.timeout.ms": 120_000, "message.max.bytes": LARGEST_RECORD_BYTES, "linger.ms": 5}
 

@@ -18,20 +18,21 @@ from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
 from configuration.arguments import parse_configured
-from contracts.errors import ContractError
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from contracts.text_files import read_text
+from contracts.kafka_topics import KafkaTopics
 from kafkaio.arguments import add_kafka_options, parsed_kafka
-from kafkaio.errors import KafkaIOError
 from kafkaio.preflight import check_access
 from routing.errors import RoutingError
 from routing.failures import Failure
-from routing.moments import EARLIEST, LATEST, Moment
 from routing.replay.replay import Replay, replayed
 from routing.replay.run import ReplayRequest, run_replay
 from routing.replay.table import ChosenTable, choose_table
 from routing.routes.assumptions import Assumptions
 from routing.transforms.explained import explain_clients, explain_targets
+from sluicemq.formats.errors import ContractError
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.moments import EARLIEST, LATEST, Moment
+from sluicemq.formats.text_files import read_text
+from sluicemq.kafka.errors import KafkaIOError
 
 ENDED = "REPLAY ENDED"
 """Printed on standard output when everything is written."""
@@ -134,7 +135,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                     sys.stdout.write(f"wrote to {name}\n")
             else:
                 _explain(spark, command)
-    except (RoutingError, KafkaIOError, PySparkException) as error:
+    except (RoutingError, ContractError, KafkaIOError, PySparkException) as error:
         sys.stderr.write(f"The replay has stopped: {Failure.of(error).summary}\n")
         return 1
     if command.explain != "-":

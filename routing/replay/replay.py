@@ -14,12 +14,8 @@ from pathlib import Path
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from kafkaio import Kafka, KafkaConnection
 from kafkaio.preflight import check_access
-from routing.moments import EARLIEST, LATEST, Moment
 from routing.pipeline import route
 from routing.replay.records import read_archive, read_range
 from routing.replay.table import ChosenTable, Rows, assume, choose_table
@@ -27,7 +23,9 @@ from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
 from routing.transforms.explained import explain_clients, explain_targets
 from routing.transforms.in_band import drop_in_band
-from routing.transforms.messages import without_probes
+from sluicemq.columns.messages import without_probes
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.formats.moments import EARLIEST, LATEST, Moment, Position
 
 GENERATION = 0
 """No router uses this number. It would appear only in probe answers, and probes are not replayed."""
@@ -46,8 +44,8 @@ class Replay:
     kafka_config: str | Path | None = None
     """A client.properties file with TLS and SASL settings; by default `SLUICEMQ_KAFKA_CONFIG`."""
 
-    def messages(self, start: str = EARLIEST, end: str = LATEST) -> DataFrame:
-        """The records between two positions (routing.moments), in the schema of Spark's Kafka source.
+    def messages(self, start: Position = EARLIEST, end: Position = LATEST) -> DataFrame:
+        """The records between two positions (sluicemq.formats.moments), in the schema of Spark's Kafka source.
 
         `read_messages` converts them to typed columns. Archived records are unordered.
 
@@ -62,7 +60,7 @@ class Replay:
         return read_range(self.spark, kafka, self.topics, first.resolve(log), last.resolve(log))
 
     def table(
-        self, as_of: str = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
+        self, as_of: Position = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
     ) -> ChosenTable:
         """The subscription table at a point in time, with optional what-if changes.
 

@@ -20,9 +20,7 @@ from pyspark.sql.streaming.query import StreamingQuery
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from kafkaio.record_limits import record_limit
-from routing.columns.offsets import before_offsets
 from routing.errors import ReplayError
-from routing.moments import Moment
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
 from routing.replay.destinations import create_missing, destinations
@@ -32,6 +30,8 @@ from routing.replay.table import choose_table, shapes_of_routes
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
+from sluicemq.columns.offsets import before_offsets
+from sluicemq.formats.moments import Moment
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"
 _WATCH_SECONDS = 0.5
@@ -48,7 +48,7 @@ class ReplayRequest:
     """The prefix of those to write."""
     start: str
     end: str
-    """`start`, `end` and `as_of` are log positions (routing.moments)."""
+    """`start`, `end` and `as_of` are log positions (sluicemq.formats.moments)."""
     as_of: str
     assumptions: Assumptions = field(default_factory=Assumptions)
     archive: str | None = None

@@ -9,14 +9,14 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.topics import Shape
 from kafkaio import Kafka
 from routing.connection_options import connection_options
-from routing.moments import LATEST, Moment, encode_offsets
 from routing.routes.assumptions import Assumptions
 from routing.routes.datasource import MqttRoutes
 from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
+from sluicemq.formats.moments import LATEST, Moment, Position, encode_offsets
+from sluicemq.formats.topics import Shape
 
 Rows = DataFrame | Iterable[Mapping[str, Any]]
 """What-if subscriptions: a small DataFrame, or dicts (routing.routes.assumptions.Assumptions.of)."""
@@ -29,7 +29,7 @@ class ChosenTable:
     routes: DataFrame
     """contracts.route_table without probe rows; what-if rows have a null version. Cached until `routes.unpersist()`."""
     subscriptions: DataFrame
-    """contracts.message_table.SUBSCRIPTIONS_TABLE_DDL at the same position; not cached."""
+    """sluicemq.formats.message_table.SUBSCRIPTIONS_TABLE_DDL at the same position; not cached."""
     version: Mapping[int, int]
     """The offset in each partition of `tbmq.client.subscriptions`."""
     assumed: frozenset[str]
@@ -45,7 +45,7 @@ def choose_table(
     spark: SparkSession,
     kafka: Kafka,
     topics: KafkaTopics,
-    as_of: str = LATEST,
+    as_of: Position = LATEST,
     assumptions: Assumptions = Assumptions(),  # noqa: B008 - it is frozen
     is_part_enough: bool = False,
 ) -> ChosenTable:

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from contracts.application_shares import share_target
-from contracts.errors import ContractError, RecordError, TopicError
 from contracts.kafka_topics import application_suffix, subscription_partition, validate_node
 from contracts.subscription_record import (
     APPLICATION_KIND,
@@ -24,9 +23,10 @@ from contracts.subscription_record import (
     encode_key,
     encode_value,
 )
-from contracts.topics import canonical_filter, parse_share, validate_filter
 from routing.errors import ChangeError
 from routing.routes.changes import Latest
+from sluicemq.formats.errors import ContractError, RecordError, TopicError
+from sluicemq.formats.topics import canonical_filter, parse_share, validate_filter
 
 NOWHERE = -1
 """The offset of a what-if record."""

@@ -13,11 +13,11 @@ import pyarrow.compute as pc  # type: ignore[import-untyped]
 import pyarrow.json as pj  # type: ignore[import-untyped]
 
 from contracts import subscription_record
-from contracts.errors import RecordError
 from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
-from contracts.topics import EXCLUSIVE_PREFIX, shape_of
 from routing.routes.table import CHANGES_SCHEMA
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, shape_of
 
 _FIELDS = pa.schema(
     [

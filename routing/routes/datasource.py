@@ -17,13 +17,14 @@ from typing import TYPE_CHECKING
 from pyspark.sql.datasource import DataSource, DataSourceReader, DataSourceStreamReader, InputPartition
 from pyspark.sql.types import StructType
 
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from contracts.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
+from contracts.kafka_topics import KafkaTopics
 from contracts.route_table import ROUTES_TABLE_DDL
 from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
-from routing.moments import EARLIEST, LATEST, Moment
 from routing.routes.assumptions import Assumptions
+from sluicemq.formats.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.moments import EARLIEST, LATEST, Moment
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -47,10 +48,10 @@ class MqttRoutes(DataSource):
         kafka_config: A client.properties file on the driver; by default `SLUICEMQ_KAFKA_CONFIG`.
         check_access: `false` skips the check of credentials and ACLs.
         topic_prefix: The Kafka topic prefix; by default `tbmq`.
-        view: `routes` (contracts.route_table), `subscriptions` or `changes` (contracts.message_table).
+        view: `routes` (contracts.route_table), `subscriptions` or `changes` (sluicemq.formats.message_table).
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
-        as_of: Fixes the table at a log position (routing.moments) instead of reading it live.
+        as_of: Fixes the table at a log position (sluicemq.formats.moments) instead of reading it live.
         assume: What-if changes (routing.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
         start, end: The range of the view `changes`; by default earliest to latest. A stream has no end.

@@ -11,9 +11,9 @@ from kafkaio import Kafka, KafkaError, KafkaException, Message
 from kafkaio.metadata import Metadata
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
-from kafkaio.timeouts import round_trip
 from routing.errors import LogTruncatedError, RouteTableError
 from routing.routes.changes import Latest
+from sluicemq.kafka.timeouts import round_trip
 
 SECONDS_TO_ANSWER = 10.0
 """How long a broker may report a stale end offset."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
 from pyspark.sql.streaming.datasource import ReadLimit, SupportsTriggerAvailableNow
 
-from routing.moments import Moment
 from routing.routes.kafka import RouteLog
+from sluicemq.formats.moments import Moment
 
 
 @dataclass

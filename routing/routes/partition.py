@@ -17,9 +17,8 @@ import pyarrow as pa  # type: ignore[import-untyped]
 import pyarrow.compute as pc  # type: ignore[import-untyped]
 
 from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KEY, PROBE_KIND
+from contracts.probe_record import PROBE_KIND
 from kafkaio import Kafka
-from kafkaio.timeouts import round_trip
 from routing.errors import LogTruncatedError
 from routing.routes import snapshot as snapshots
 from routing.routes.changes import read_changes
@@ -35,6 +34,8 @@ from routing.routes.table import (
     supersede,
     topics_of,
 )
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka.timeouts import round_trip
 
 ROUTES_SCHEMA = pa.schema(
     [

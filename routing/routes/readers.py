@@ -13,12 +13,12 @@ from pyspark.sql.types import StructType
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
-from routing.moments import Moment
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
 from routing.routes.log_stream import LogPart, LogStreamReader
 from routing.routes.past import PastPartition
 from routing.routes.views import batches_of, change_rows, subscription_rows
+from sluicemq.formats.moments import Moment
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Rows of the tables `subscriptions` and `changes`: a record of the subscription log each (contracts.message_table)."""
+"""Rows of the tables `subscriptions` and `changes`: a record of the subscription log each."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.errors import RecordError, TopicError
 from contracts.route_table import routes_of
 from contracts.subscription_record import SubscriptionRecord, decode, decode_key
-from contracts.topics import parse_share
-from routing.moments import record_time
 from routing.routes.assumptions import NOWHERE
 from routing.routes.kafka import RouteLog
 from routing.routes.past import PastPartition
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.moments import record_time
+from sluicemq.formats.topics import parse_share
 
 BATCH_ROWS = 8_192
 """Rows in a record batch: they are Python objects until then."""

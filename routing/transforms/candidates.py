@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.publish_record import ROUTES_DDL
-from contracts.topics import Shape
 from routing.columns.candidates import candidate_of_shape, candidates_of_shapes, split_shapes
+from sluicemq.formats.message_table import ROUTES_DDL
+from sluicemq.formats.topics import Shape
 
 _HIT_DDL = ROUTES_DDL.removeprefix("array<").removesuffix(">")
 

@@ -7,16 +7,14 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
 from contracts.route_table import NODE, NODE0
-from contracts.topics import Shape
-from routing.columns.header_values import header_number, header_text
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.targets import join_routes, takes
+from sluicemq.columns.header_values import header_number, header_text
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.formats.topics import Shape
 
 TABLE, ASSUMED, IN_BAND = "table", "assumed", "in-band"
 """Where a route comes from: the subscription table; what-if changes to it; the message's own header."""
@@ -81,7 +79,7 @@ def explain_clients(targets: DataFrame, subscriptions: DataFrame) -> DataFrame:
 
     Args:
         targets: The result of `explain_targets`.
-        subscriptions: contracts.message_table.SUBSCRIPTIONS_TABLE_DDL, at the same position as the routes.
+        subscriptions: sluicemq.formats.message_table.SUBSCRIPTIONS_TABLE_DDL, at the same position as the routes.
     """
     holders = subscriptions.select(
         F.col("filter").alias("held_filter"),

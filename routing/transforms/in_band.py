@@ -7,8 +7,9 @@ from collections.abc import Collection
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
-from routing.columns.headers import HEADERS_DDL, in_band_routes, publisher_headers
+from routing.columns.headers import publisher_headers
+from sluicemq.columns.headers import HEADERS_DDL, in_band_routes
+from sluicemq.formats import headers as h
 
 
 def drop_in_band(records: DataFrame, filters: Collection[str] | None = None) -> DataFrame:

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts import headers as h
-from contracts.probe_record import PROBE_KEY
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import PROBE_KEY
 
 
 def drop_old_markers(records: DataFrame, ends: Mapping[int, int]) -> DataFrame:

@@ -7,12 +7,10 @@ from collections.abc import Sequence
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES
-from contracts.record_sizes import (
-    LARGEST_RECORD_BYTES,
-)
-from contracts.topics import MAX_TOPIC_BYTES
-from routing.columns.headers import header_bytes, in_band_routes, known_headers, publisher_headers
+from routing.columns.headers import publisher_headers
+from sluicemq.columns.headers import header_bytes, in_band_routes, known_headers
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES, MAX_ROUTED_RECORD_BYTES
+from sluicemq.formats.topics import MAX_TOPIC_BYTES
 
 _OVERHEAD_BYTES = 4096
 """Allowance for Kafka's batch and record framing, the id and probe answer headers; they take a few hundred bytes."""

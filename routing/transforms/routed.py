@@ -9,12 +9,14 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from contracts.application_shares import MAX_TARGET, TARGET_PATTERN
-from contracts.kafka_topics import NODE_ID_PATTERN, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
 from contracts.route_table import APP, APPSHARE, DEVICE, KAFKA, SHARE
 from contracts.routed_record import RULE_STRIDE
-from contracts.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
-from routing.columns.headers import HEADERS_DDL, answer_headers, routed_headers
+from routing.columns.headers import answer_headers, routed_headers
+from sluicemq.columns.headers import HEADERS_DDL
+from sluicemq.formats.message_topics import NODE_ID_PATTERN
+from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 
 
 @dataclass(frozen=True)

@@ -18,10 +18,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from sinks.archive.folder import AlreadyExistsError, Folder
+from sluicemq.formats.archive import PARQUET_DETAILS, PARQUET_LOG
 
 STAGING = "_staging"
 """The directory for uncommitted files; readers ignore it."""
-_LOG, _METADATA = "_spark_metadata", "_archive"
 _VERSION = "v1"
 KEPT_COMMITS = 10
 """A commit must survive between a reader's listing and its read. Spark needs the last two."""
@@ -82,7 +82,7 @@ class Commits:
 
     def announce(self, added: Sequence[DataFile]) -> Intent:
         """Record the intent to move these files into place."""
-        intent = Intent(f"{_METADATA}/{uuid.uuid4().hex}.json", tuple(added))
+        intent = Intent(f"{PARQUET_DETAILS}/{uuid.uuid4().hex}.json", tuple(added))
         paths = [file.path for file in added]
         self._folder.create(intent.path.replace(".json", ".intent"), json.dumps({"added": paths}))
         return intent
@@ -141,7 +141,7 @@ class Commits:
         for number in self._numbers()[:-KEPT_COMMITS]:
             self._folder.delete(_commit_path(number))
         kept = set(self._numbers())
-        for found in [*self._folder.list(_METADATA), *self._folder.list(STAGING)]:
+        for found in [*self._folder.list(PARQUET_DETAILS), *self._folder.list(STAGING)]:
             if found.modified_ms > before_ms or _number_of(found.path) in kept:
                 continue
             if found.path.endswith(".intent"):
@@ -152,7 +152,7 @@ class Commits:
         return deleted
 
     def _numbers(self) -> list[int]:
-        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(_LOG))
+        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(PARQUET_LOG))
         return sorted(int(number) for number, _, kind in names if kind == "compact" and number.isdecimal())
 
     def _encode(self, snapshot: Snapshot, details_path: str) -> str:
@@ -186,11 +186,11 @@ class Commits:
 
     def _details_path(self, text: str) -> str:
         first = json.loads(text.splitlines()[1])
-        return f"{_METADATA}/{first['path'].rpartition('/')[2]}"
+        return f"{PARQUET_DETAILS}/{first['path'].rpartition('/')[2]}"
 
 
 def _commit_path(number: int) -> str:
-    return f"{_LOG}/{number}.compact"
+    return f"{PARQUET_LOG}/{number}.compact"
 
 
 def _number_of(details_path: str) -> int | None:

@@ -18,8 +18,9 @@ from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
 from sinks.archive.commits import Commits, DataFile, Snapshot
 from sinks.archive.folder import AlreadyExistsError, Folder
-from sinks.archive.records import RAW_COLUMNS
+from sinks.archive.records import plain_columns
 from sinks.archive.staging import move_staged, write_staged
+from sluicemq.formats.archive import RAW_COLUMNS
 
 _HOUR_SECONDS = 3_600
 
@@ -60,7 +61,8 @@ def compact_hours(
         day, hour = (part.partition("=")[2] for part in small[0].hour.split("/"))
         records = (
             spark.read.parquet(*(folder.absolute(file.path) for file in small))
-            .select(*RAW_COLUMNS, F.lit(day).alias("date"), F.lit(hour).alias("hour"))
+            # Decoded again, because some files may be of version 1.
+            .select(*RAW_COLUMNS, *plain_columns(), F.lit(day).alias("date"), F.lit(hour).alias("hour"))
             .coalesce(count)
             # Sorted so that row group statistics can prune by offset.
             .sortWithinPartitions("partition", "offset")

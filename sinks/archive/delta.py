@@ -20,17 +20,21 @@ from typing import Any
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.archive import DELTA_CLASS, DELTA_LOG, DELTA_PACKAGE, ArchiveFormat
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.destination import check_begins
 from sinks.archive.folder import Folder
-from sinks.archive.records import PARTITION_COLUMNS
 from sinks.errors import DeltaMissingError, ForeignTableError
+from sluicemq.columns.archive import delta_positions, delta_table
+from sluicemq.formats.archive import (
+    DELTA_CLASS,
+    DELTA_LOG,
+    DELTA_PACKAGE,
+    DELTA_POSITIONS,
+    PARTITION_COLUMNS,
+    ArchiveFormat,
+)
 
-_POSITIONS = "sluicemq-positions"
 _APPLICATION = "sluicemq-archive"
-_RECENT = 20
-"""Commits to search for offsets before the full history; enough unless others change the table often."""
 _VACUUM_SECONDS = 86_400.0
 """Only daily, since VACUUM lists the whole directory."""
 
@@ -49,7 +53,7 @@ class DeltaArchive:
         self._spark = spark
         self._folder = Folder(spark, location)
         self._location = self._folder.absolute("").rstrip("/")
-        self._table = "delta.`{}`".format(self._location.replace("`", "``"))
+        self._table = delta_table(self._location)
         self._compaction = compaction
         self._vacuumed_at: float | None = None
         self._table_exists = False
@@ -64,13 +68,10 @@ class DeltaArchive:
         """
         if not self._exists():
             return {}
-        for limit in (f" LIMIT {_RECENT}", ""):
-            history = self._spark.sql(f"DESCRIBE HISTORY {self._table}{limit}")
-            with_offsets = history.where(history["userMetadata"].contains(_POSITIONS))
-            if newest := with_offsets.orderBy("version", ascending=False).first():
-                found = json.loads(newest["userMetadata"])[_POSITIONS]
-                return {int(partition): offset for partition, offset in found.items()}
-        raise ForeignTableError(self._location)
+        positions = delta_positions(self._spark, self._location)
+        if positions is None:
+            raise ForeignTableError(self._location)
+        return positions
 
     def append(self, records: DataFrame, begins: Mapping[int, int], ends: Mapping[int, int]) -> None:
         """See the protocol."""
@@ -79,7 +80,8 @@ class DeltaArchive:
             records.write.format(ArchiveFormat.DELTA)
             .mode("append")
             .partitionBy(*PARTITION_COLUMNS)
-            .option("userMetadata", json.dumps({_POSITIONS: dict(ends)}))
+            .option("mergeSchema", "true")  # adds the plain columns to a table of version 1
+            .option("userMetadata", json.dumps({DELTA_POSITIONS: dict(ends)}))
             .option("txnAppId", _APPLICATION)
             .option("txnVersion", str(sum(begins.values())))
             .save(self._location)

@@ -14,7 +14,6 @@ from pyspark.sql import SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
 from configuration.arguments import parse_configured
-from contracts.archive import DELTA_SETTINGS, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import ARCHIVE_SINK
 from kafkaio import Kafka
@@ -28,6 +27,7 @@ from sinks.destination import Writer
 from sinks.log import stream_log
 from sinks.running import Sink, Source, SparkSettings, run_sink, start_triggered
 from sinks.supervision import Supervisor
+from sluicemq.formats.archive import DELTA_SETTINGS, ArchiveFormat
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
 DEFAULT_INTERVAL_MS = 60_000

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
-from contracts.probe_record import PROBE_KEY
-
-RAW_COLUMNS = ("topic", "partition", "offset", "timestamp", "timestampType", "key", "value", "headers")
-"""As Spark's Kafka source names them."""
-PARTITION_COLUMNS = ("date", "hour")
-"""Derived from the record's timestamp, in UTC."""
+from sluicemq.columns.messages import decoded_headers
+from sluicemq.columns.validity import is_utf8
+from sluicemq.formats.archive import PLAIN_COLUMNS, RAW_COLUMNS
+from sluicemq.formats.message_table import PROBE_KEY
 
 _HOUR_SECONDS, _DAY_SECONDS = 3_600, 86_400
 
 
 def archived_records(records: DataFrame) -> DataFrame:
-    """Records of `tbmq.msg.all` → `RAW_COLUMNS` and `PARTITION_COLUMNS`, without the router's probes and markers.
+    """Records of `tbmq.msg.all` → the archive's raw, plain and partition columns, without probes and markers.
 
     Records without a key are kept, although they are not MQTT messages.
     """
@@ -26,6 +24,14 @@ def archived_records(records: DataFrame) -> DataFrame:
     hour = F.pmod(F.floor(seconds / _HOUR_SECONDS), F.lit(24))
     return records.where(is_message).select(
         *RAW_COLUMNS,
+        *plain_columns(),
         F.date_from_unix_date(F.floor(seconds / _DAY_SECONDS).cast("int")).alias("date"),
         F.lpad(hour.cast("string"), 2, "0").alias("hour"),
     )
+
+
+def plain_columns() -> list[Column]:
+    """`PLAIN_COLUMNS`, from `key` and `headers`. Text that is not UTF-8 is null, because other engines reject it."""
+    topic = F.col("key").cast("string")
+    values = decoded_headers(F.col("headers")) | {"mqtt_topic": F.when(is_utf8(topic), topic)}
+    return [values[name].alias(name) for name in PLAIN_COLUMNS]

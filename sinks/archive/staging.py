@@ -9,7 +9,7 @@ from pyspark.sql import DataFrame
 
 from sinks.archive.commits import STAGING, DataFile
 from sinks.archive.folder import Folder
-from sinks.archive.records import PARTITION_COLUMNS
+from sluicemq.formats.archive import PARTITION_COLUMNS
 
 
 def write_staged(records: DataFrame, folder: Folder) -> list[tuple[str, DataFile]]:

@@ -9,8 +9,8 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 
 from contracts import historical_record
-from contracts.errors import RecordError
 from contracts.historical_record import HistoricalRecord
+from sluicemq.formats.errors import RecordError
 from stores.historical import StatisticsStore
 
 _BYTES_A_COUNTER = 100

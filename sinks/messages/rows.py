@@ -9,11 +9,11 @@ import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
 
-from contracts import headers as h
 from contracts import publish_record
-from contracts.errors import RecordError, TopicError
-from contracts.topics import validate_topic
 from sinks.partition_rows import header_lists
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.formats.topics import validate_topic
 from stores.messages import ArrivedMessage, MessageStore
 
 _CONFIRMED = (b"1", b"2")

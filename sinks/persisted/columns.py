@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 
 from contracts.persisted_record import EVENT, EventKind
 from contracts.routed_record import ROUTED_HEADERS
-from contracts.topics import SHARE_PREFIX
+from sluicemq.formats.topics import SHARE_PREFIX
 
 Numbers = NDArray[np.int64]
 Flags = NDArray[np.bool_]

@@ -12,7 +12,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from contracts.errors import RecordError
 from contracts.persisted_log import ClientChanges
 from contracts.persisted_record import Event, EventKind, decode
 from kafkaio import Kafka, KafkaException, Message
@@ -20,6 +19,7 @@ from kafkaio.batches import offset_of
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from sinks.log import OFFSETS_PER_BATCH
+from sluicemq.formats.errors import RecordError
 from stores import Store, StoreUnavailableError
 
 _log = logging.getLogger(__name__)

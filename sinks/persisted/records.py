@@ -7,10 +7,10 @@ from enum import Enum, auto
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts.errors import RecordError
 from contracts.persisted_record import Event, Message, decode
 from contracts.probe_record import is_answer
 from sinks.partition_rows import header_lists
+from sluicemq.formats.errors import RecordError
 
 COLUMNS = ("partition", "offset", "key", "value", "headers")
 """The Kafka columns that folding needs."""

@@ -9,33 +9,42 @@ Every function that reaches Kafka takes the arguments of `Cluster`.
 """
 
 from importlib.util import find_spec
+from typing import TYPE_CHECKING
 
-from sluicemq.shadowing import check_not_shadowed
-
-check_not_shadowed(("contracts", "kafkaio", "routing", "telemetry"))
 if find_spec("pyspark") is None:
     raise ModuleNotFoundError("sluicemq.spark needs PySpark: pip install 'sluicemq[spark]'", name="pyspark")
 
-from routing.replay.replay import Replay
-from routing.sources import register_sources
-from routing.transforms.messages import read_messages
+from sluicemq.columns.messages import read_messages
+from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster
+from sluicemq.spark.exploring.profiles import profile
+from sluicemq.spark.exploring.schemas import infer_schema
 from sluicemq.spark.reading import read, read_stream
 from sluicemq.spark.sessions import session
-from sluicemq.spark.tables import replay, routes, subscriptions
+from sluicemq.spark.sparkplug.metrics import sparkplug_metrics
 from sluicemq.spark.writing import write, write_stream
 
 __all__ = [
     "Cluster",
-    "Replay",
+    "infer_schema",
+    "profile",
     "read",
     "read_messages",
     "read_stream",
-    "register_sources",
-    "replay",
-    "routes",
     "session",
-    "subscriptions",
+    "sparkplug_metrics",
     "write",
     "write_stream",
 ]
+
+_UNAVAILABLE = server.why_unavailable()
+if TYPE_CHECKING or _UNAVAILABLE is None:
+    from sluicemq.spark.tables import Replay, register_sources, replay, routes, subscriptions
+
+    __all__ += ["Replay", "register_sources", "replay", "routes", "subscriptions"]
+else:
+
+    def __getattr__(name: str) -> object:
+        if name in ("Replay", "register_sources", "replay", "routes", "subscriptions"):
+            raise ImportError(f"sluicemq.spark.{name} is unavailable: {_UNAVAILABLE}")
+        raise AttributeError(f"module 'sluicemq.spark' has no attribute {name!r}")

@@ -1,20 +1,13 @@
-"""The arguments that select a cluster, and the positions in its log."""
+"""The arguments that select a cluster."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TypedDict
 
-from configuration.tbmq_names import translated
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
-from kafkaio import KafkaConnection
-from routing.moments import encode_offsets
-
-Position = str | datetime | timedelta | Mapping[int, int]
-"""`earliest`, `latest`, a time with its zone, a duration before now, or the next offset of each partition."""
+from sluicemq.formats.message_topics import DEFAULT_PREFIX, MessageTopics
+from sluicemq.kafka.connection import CONFIG_VARIABLE, KafkaConnection
 
 
 class Cluster(TypedDict, total=False):
@@ -28,21 +21,28 @@ class Cluster(TypedDict, total=False):
     """The prefix of the Kafka topics; by default `TB_KAFKA_TOPIC_PREFIX`, or `tbmq`."""
 
 
-def load_cluster(cluster: Cluster) -> tuple[KafkaConnection, KafkaTopics]:
+def load_cluster(cluster: Cluster) -> tuple[KafkaConnection, MessageTopics]:
     """Apply the defaults, without contacting Kafka. Raises `TypeError` for an unknown argument."""
+    _check_names(cluster)
+    prefix = (
+        cluster.get("topic_prefix")
+        or os.environ.get("TB_KAFKA_TOPIC_PREFIX")
+        or os.environ.get("TB_KAFKA_PREFIX", "").removesuffix(".")
+        or DEFAULT_PREFIX
+    )
+    return KafkaConnection.load(_servers(cluster), cluster.get("kafka_config")), MessageTopics(prefix)
+
+
+def has_kafka(cluster: Cluster) -> bool:
+    """Whether an argument or the environment names a Kafka cluster."""
+    _check_names(cluster)
+    return bool(_servers(cluster) or cluster.get("kafka_config") or os.environ.get(CONFIG_VARIABLE))
+
+
+def _servers(cluster: Cluster) -> str | None:
+    return cluster.get("kafka") or os.environ.get("TB_KAFKA_SERVERS")
+
+
+def _check_names(cluster: Cluster) -> None:
     if unknown := sorted(set(cluster).difference(Cluster.__annotations__)):
         raise TypeError(f"unexpected keyword argument {unknown[0]!r}")
-    servers = cluster.get("kafka") or os.environ.get("TB_KAFKA_SERVERS")
-    prefix = (
-        cluster.get("topic_prefix") or translated(os.environ).get("TB_KAFKA_TOPIC_PREFIX") or DEFAULT_PREFIX
-    )
-    return KafkaConnection.load(servers, cluster.get("kafka_config")), KafkaTopics(prefix)
-
-
-def position_text(position: Position) -> str:
-    """A position as `routing.moments` parses it."""
-    if isinstance(position, timedelta):
-        position = datetime.now(UTC) - abs(position)
-    if isinstance(position, datetime):
-        return position.isoformat()
-    return encode_offsets(dict(position)) if isinstance(position, Mapping) else str(position)

@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from pathlib import Path
 from typing import Unpack
 
 from pyspark.sql import Column, DataFrame, SparkSession
-from pyspark.sql.types import StructType
+from pyspark.sql.types import DataType
 
-from kafkaio.preflight import check_access
-from routing.errors import MomentError
-from routing.messages.selection import select_messages
-from routing.moments import EARLIEST, LATEST, Moment
-from routing.records import stream_options
-from routing.replay.records import read_range
-from routing.routes.kafka import RouteLog
-from sluicemq.spark.cluster import Cluster, Position, load_cluster, position_text
-from sluicemq.spark.sessions import require_connector
+from sluicemq.formats.moments import EARLIEST, LATEST, Moment, Position
+from sluicemq.spark.cluster import Cluster
+from sluicemq.spark.log import read_history, read_log, stream_log
+from sluicemq.spark.selection import MAX_AHEAD, select_messages
 
 
 def read(
     spark: SparkSession,
     topic: str | Sequence[str] = "#",
     *,
-    schema: str | StructType | None = None,
+    schema: str | DataType | None = None,
     event_time: str | Column | None = None,
+    time_zone: str | None = None,
+    max_ahead: timedelta | None = MAX_AHEAD,
     start: Position = EARLIEST,
     end: Position = LATEST,
+    archive: str | Path | None = None,
     **cluster: Unpack[Cluster],
 ) -> DataFrame:
     """The messages that were published between two positions, one row each.
@@ -35,32 +35,35 @@ def read(
         spark: A session with the Kafka connector, as from `session`.
         topic: One or more MQTT filters. A wildcard followed by a name (`sensors/+device/#rest`) becomes a column.
             As in MQTT, a leading wildcard does not match `$SYS`.
-        schema: Parses JSON payloads into the struct `data`. `malformed` is true where that fails.
+        schema: Converts payloads to the column `data`. `errors` says what was rejected, and `malformed` is true if
+            that was everything (docs/payloads.md).
         event_time: An expression for the column `event_time`, such as `data.time`; by default the time of the publish.
-        start: The first position. Times become Kafka offsets, so nothing outside the range is read.
-        end: The position after the last, fixed by this call.
+        time_zone: The zone of times that name none, such as `Europe/Berlin`; by default the session's.
+        max_ahead: An `event_time` that is further ahead of Kafka's timestamp is rejected. None accepts any.
+        start: The first position. Nothing outside the range is read.
+        end: The position after the last.
+        archive: The folder of a Parquet or Delta Lake archive to read first. Without a cluster, only it is read.
         cluster: See `Cluster`.
 
     Raises:
-        ValueError: A filter or a position is invalid.
+        ValueError: An argument is invalid.
     """
-    require_connector(spark)
-    first, last = Moment.parse(position_text(start)), Moment.parse(position_text(end))
-    kafka, topics = load_cluster(cluster)
-    check_access(kafka, read=[topics.publishes])
-    log = RouteLog(kafka, topics.publishes)
-    starts, ends = first.resolve(log), last.resolve(log)
-    if any(starts[partition] > ends[partition] for partition in starts):
-        raise MomentError(f"start ({start}) is after end ({end})")
-    return select_messages(read_range(spark, kafka, topics, starts, ends), topic, schema, event_time)
+    first, last = Moment.parse(start), Moment.parse(end)
+    if archive is None:
+        records = read_log(spark, first, last, cluster)
+    else:
+        records = read_history(spark, str(archive), first, last, cluster)
+    return select_messages(records, topic, schema, event_time, time_zone, max_ahead)
 
 
 def read_stream(
     spark: SparkSession,
     topic: str | Sequence[str] = "#",
     *,
-    schema: str | StructType | None = None,
+    schema: str | DataType | None = None,
     event_time: str | Column | None = None,
+    time_zone: str | None = None,
+    max_ahead: timedelta | None = MAX_AHEAD,
     start: Position = LATEST,
     options: Mapping[str, str] | None = None,
     **cluster: Unpack[Cluster],
@@ -72,18 +75,14 @@ def read_stream(
         topic: As for `read`.
         schema: As for `read`.
         event_time: As for `read`.
+        time_zone: As for `read`.
+        max_ahead: As for `read`. If it is at most a watermark's delay, no device's clock makes other messages late.
         start: Where a query without a checkpoint begins; by default at the time of this call.
         options: Overrides for Spark's Kafka source, such as `maxOffsetsPerTrigger` (500,000) or `failOnDataLoss`.
         cluster: See `Cluster`.
 
     Raises:
-        ValueError: A filter or the position is invalid.
+        ValueError: An argument is invalid.
     """
-    require_connector(spark)
-    first = Moment.parse(position_text(start))
-    kafka, topics = load_cluster(cluster)
-    check_access(kafka, read=[topics.publishes])
-    starts = first.resolve(RouteLog(kafka, topics.publishes))
-    source = spark.readStream.format("kafka").options(**stream_options(kafka, topics, True, starts))
-    records = source.option("failOnDataLoss", "true").options(**(options or {})).load()
-    return select_messages(records, topic, schema, event_time)
+    records = stream_log(spark, Moment.parse(start), options or {}, cluster)
+    return select_messages(records, topic, schema, event_time, time_zone, max_ahead)

@@ -1,4 +1,4 @@
-"""The subscription table, and replays against it."""
+"""The subscription table, and replays against it. They need the broker's packages (sluicemq.spark.server)."""
 
 from __future__ import annotations
 
@@ -6,13 +6,17 @@ from typing import Unpack
 
 from pyspark.sql import DataFrame, SparkSession
 
+from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
 from routing.connection_options import connection_options
 from routing.replay.replay import Replay
 from routing.routes.datasource import MqttRoutes
 from routing.sources import register_sources
-from sluicemq.spark.cluster import Cluster, Position, load_cluster, position_text
+from sluicemq.formats.moments import Position, position_text
+from sluicemq.spark.cluster import Cluster, load_cluster
 from sluicemq.spark.sessions import require_connector
+
+__all__ = ["Replay", "register_sources", "replay", "routes", "subscriptions"]
 
 
 def routes(spark: SparkSession, *, as_of: Position | None = None, **cluster: Unpack[Cluster]) -> DataFrame:
@@ -31,7 +35,8 @@ def subscriptions(
 def replay(spark: SparkSession, *, archive: str | None = None, **cluster: Unpack[Cluster]) -> Replay:
     """Route past messages again, from Kafka or an `archive`, with a past, current or modified table."""
     require_connector(spark)
-    return Replay(spark, *load_cluster(cluster), archive)
+    kafka, topics = load_cluster(cluster)
+    return Replay(spark, kafka, KafkaTopics(topics.prefix), archive)
 
 
 def _load(spark: SparkSession, view: str, as_of: Position | None, cluster: Cluster) -> DataFrame:

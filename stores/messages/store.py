@@ -11,8 +11,8 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, Connection, Select, bindparam, delete, insert, select, update
 
-from contracts.headers import Headers
-from contracts.topics import matches, shape_of, validate_filter
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.topics import matches, shape_of, validate_filter
 from stores import stored_headers
 from stores.log_positions import LogDatabase
 from stores.messages.tables import MESSAGES, POSITIONS, TOPICS

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 
-from contracts.headers import Headers
 from contracts.link.port import InboundMessage, Result
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.state_record import GatewayState
-from contracts.system_topics import BROKERS
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.system_topics import BROKERS
 from telemetry.counters import dropped
 
 DESCRIPTION = "SluiceMQ, a distributed MQTT broker over Kafka and Spark"

@@ -12,8 +12,8 @@ from admin.kafka_topics import topic_administration
 from admin.topic_ordering import establish_rules
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.ordering import OrderingRules
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.ordering import propose_rules, read_rules
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 pytestmark = pytest.mark.live
 

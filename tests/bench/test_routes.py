@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bench.routes import _value_around, mixed_filters
 from contracts.subscription_record import SubscriptionRecord, encode_value
-from contracts.topics import shape_of, validate_filter
+from sluicemq.formats.topics import shape_of, validate_filter
 
 
 def test_filters_are_distinct_valid_and_of_few_shapes() -> None:

@@ -20,10 +20,10 @@ from edge.mqtt.packets import PubAck, Publish
 from kafkaio import KafkaConnection
 from kafkaio.acls import missing_topic_acls
 from kafkaio.clients import new_admin, new_producer
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
 from kafkaio.preflight import check_access
 from kafkaio.role_topics import create_edge_topics
 from kafkaio.topics import create_topics
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 from tests.edge.gateway.delivery.applications.test_on_kafka import TOPIC, application
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually

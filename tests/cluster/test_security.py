@@ -13,11 +13,11 @@ from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from kafkaio import KafkaConnection
 from kafkaio.acls import required_acls
 from kafkaio.clients import new_admin
-from kafkaio.errors import KafkaAccessError
 from kafkaio.preflight import check_access
 from kafkaio.python_admin import new_python_admin
-from kafkaio.spark import spark_options
 from kafkaio.topics import create_topics
+from sluicemq.kafka.errors import KafkaAccessError
+from sluicemq.kafka.spark import spark_options
 from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
 from tests.kafkaio.stores import write_pkcs12_stores
 from tests.spark_session import spark_session

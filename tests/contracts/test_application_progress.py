@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from contracts import removal_record
 from contracts.application_progress import NO_REPEATS, offsets_of, ranges_of
-from contracts.errors import RecordError
 from contracts.persisted_log import Repeats
+from sluicemq.formats.errors import RecordError
 
 
 def test_consecutive_offsets_become_ranges() -> None:

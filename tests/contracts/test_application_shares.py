@@ -19,9 +19,9 @@ from contracts.application_shares import (
     share_target,
     source_of,
 )
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_log import Repeats
+from sluicemq.formats.errors import RecordError
 
 levels = st.one_of(
     st.sampled_from(["a", "b", "+", "#", "slw", "mlw", "", "-", "a_b", "a.b", "$SYS", "é", "id-" + "0" * 32]),

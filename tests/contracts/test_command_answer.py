@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from contracts.command_answer import DONE, MOVED, CommandAnswer, decode, encode_key, encode_value
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 
 
 @pytest.mark.parametrize("answer", [CommandAnswer("k1", DONE, (1, 0x83)), CommandAnswer("k2", MOVED)])

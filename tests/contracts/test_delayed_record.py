@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from contracts import delayed_record
 from contracts.delayed_record import Delayed, parse_delayed
-from contracts.errors import RecordError, TopicError
+from sluicemq.formats.errors import RecordError, TopicError
 
 
 @pytest.mark.parametrize(

@@ -28,9 +28,9 @@ from contracts import (
     subscription_record,
 )
 from contracts.application_shares import EntityMarks
-from contracts.errors import RecordError
 from contracts.persisted_log import Repeats
 from contracts.routed_record import ROUTED_HEADERS
+from sluicemq.formats.errors import RecordError
 from tests.contracts.test_session_event import ANSWERS, EVENTS
 
 MODULES = [

@@ -3,8 +3,8 @@
 import pytest
 
 from contracts import historical_record
-from contracts.errors import RecordError
 from contracts.historical_record import HistoricalRecord
+from sluicemq.formats.errors import RecordError
 
 
 def test_golden_bytes() -> None:

@@ -5,10 +5,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts import state_record
-from contracts.errors import ContractError, RecordError
 from contracts.ordering import BY_RECORD_KEY, DEFAULT_RULES, OrderingRules, TopicPartitioner
 from contracts.partitioner import partition_of
-from contracts.topics import matches
+from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.topics import matches
 
 CRC32_CHECK = 0xCBF43926  # the standard check value, of "123456789"
 

@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.errors import RecordError
 from contracts.persisted_log import (
     Backlog,
     PartitionBatch,
@@ -18,6 +17,7 @@ from contracts.persisted_log import (
     split_repeats,
 )
 from contracts.persisted_record import Event, EventKind, Message
+from sluicemq.formats.errors import RecordError
 
 CLIENTS = ("a", "b", "c")
 GROUP = "$share/g/f"

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.errors import RecordError
 from contracts.persisted_record import Event, EventKind, Message, decode, encode_event, encode_key, packet_id
+from sluicemq.formats.errors import RecordError
 
 ROUTED = [("topic", b"city/oslo"), ("id", b"2:41"), ("filter", b"city/+")]
 

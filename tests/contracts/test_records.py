@@ -7,10 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts import probe_record, publish_record, routed_record, subscription_record
-from contracts.errors import ContractError, RecordError
-from contracts.headers import Headers
 from contracts.kafka_topics import (
-    NODE_ID_PATTERN,
     KafkaTopics,
     application_suffix,
     is_plain_client_id,
@@ -19,6 +16,9 @@ from contracts.kafka_topics import (
 )
 from contracts.publish_record import MessageProperties, PublishRecord, RouteHit
 from contracts.subscription_record import SubscriptionRecord
+from sluicemq.formats.errors import ContractError, RecordError
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.message_topics import NODE_ID_PATTERN
 
 TEXT = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=12)
 NAMES = TEXT.filter(bool)

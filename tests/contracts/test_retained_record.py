@@ -7,12 +7,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts import persisted_record, retained_record
-from contracts.errors import RecordError
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import COPIES, CopyOf, RetainedRecord
 from contracts.shared_record import SOURCES
+from sluicemq.formats.errors import RecordError
 
 RECORD = RetainedRecord(
     PublishRecord(

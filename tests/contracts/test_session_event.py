@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from contracts.application_progress import Progress
-from contracts.errors import RecordError
 from contracts.session_event import (
     ADMINISTRATIVE_ACTION,
     CHANGE,
@@ -39,6 +38,7 @@ from contracts.session_event import (
     headers_of,
 )
 from contracts.will_record import Will
+from sluicemq.formats.errors import RecordError
 
 CONNECT = ConnectRequested(
     "gw1", "b1", "c1", clean_start=False, expiry=NEVER, protocol=5, client_type="DEVICE", at_ms=7

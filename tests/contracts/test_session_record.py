@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from contracts.application_progress import Progress
-from contracts.errors import RecordError
 from contracts.session_event import NEVER, ConnectRequested, InboundExchange, Subscription
 from contracts.session_record import (
     CONNECTED,
@@ -26,6 +25,7 @@ from contracts.session_record import (
     will_key,
 )
 from contracts.will_record import Will
+from sluicemq.formats.errors import RecordError
 
 SESSION = SessionRecord(CONNECTED, "gw1", "b1", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
 ADMINISTERED = SessionRecord(

@@ -6,7 +6,6 @@ import pytest
 
 from contracts import publish_record
 from contracts.application_shares import is_of_application_share
-from contracts.errors import RecordError
 from contracts.persisted_log import Repeats
 from contracts.retained_record import is_copy
 from contracts.routed_record import Route, decode_route
@@ -27,6 +26,7 @@ from contracts.shared_record import (
     new_stable_source,
     without_member,
 )
+from sluicemq.formats.errors import RecordError
 
 PUBLISHED: list[tuple[str, bytes | None]] = [("client-id", b"c"), ("qos", b"1")]
 ROUTED: list[tuple[str, bytes | None]] = [("topic", b"a"), ("id", b"3:12"), ("filter", b"$share/g/a")]

@@ -10,7 +10,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts import state_record
-from contracts.errors import RecordError
 from contracts.state_record import (
     Authentication,
     FailingCheck,
@@ -23,6 +22,7 @@ from contracts.state_record import (
     percentile,
     unresponsive_after,
 )
+from sluicemq.formats.errors import RecordError
 
 GATEWAY = GatewayState(
     "gw1", 1_700_000_000_000, 5.0, "b1", 1_690_000_000_000, "0.1", False, {"tcp": "127.0.0.1:1883"}, 2, 3,

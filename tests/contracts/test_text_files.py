@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from contracts.text_files import TextFileError, decode_text, read_text, stream_lines
+from sluicemq.formats.text_files import TextFileError, decode_text, read_text, stream_lines
 
 TEXT = "name = 'Küche'\nsecond\n"
 
@@ -54,7 +54,7 @@ def test_streamed_lines_do_not_depend_on_where_chunks_end(tmp_path, monkeypatch,
     lines = ["name\n", "\n", "Küche 🍳\u2028x\n", "\ufeffkept\n", "last"]
     (tmp_path / "f").write_bytes("".join(lines).replace("\n", ending).encode(encoding))
     for size in range(4, 12):
-        monkeypatch.setattr("contracts.text_files._CHUNK_BYTES", size)
+        monkeypatch.setattr("sluicemq.formats.text_files._CHUNK_BYTES", size)
         assert list(stream_lines(tmp_path / "f", 100)) == lines
 
 

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts.topic_index import TopicIndex
-from contracts.topics import matches
+from sluicemq.formats.topics import matches
 
 LEVELS = st.sampled_from(["a", "b", "", "$x", "é"])
 TOPICS = st.lists(LEVELS, min_size=1, max_size=4).map("/".join).filter(bool)

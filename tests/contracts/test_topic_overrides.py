@@ -2,9 +2,9 @@
 
 import pytest
 
-from contracts.errors import ContractError
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.topic_overrides import TopicOverrides
+from sluicemq.formats.errors import ContractError
 
 
 def test_the_last_matching_rule_wins():

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contracts.errors import TopicError
-from contracts.topics import (
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import (
     Shape,
     ShareFilter,
     candidate_keys,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from contracts import trace_record
-from contracts.errors import RecordError
 from contracts.trace_record import TraceSwitch
+from sluicemq.formats.errors import RecordError
 
 
 def test_golden_bytes() -> None:

@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from contracts import publish_record
-from contracts.errors import RecordError
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.session_event import ConnectRequested, encode, headers_of
 from contracts.session_record import KeptWill
 from contracts.session_record import encode as encode_record
 from contracts.will_record import Will, decode
 from contracts.will_record import encode as encode_will
+from sluicemq.formats.errors import RecordError
 
 PROPERTIES = MessageProperties(
     message_expiry=10,

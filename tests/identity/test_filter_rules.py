@@ -4,12 +4,12 @@ from itertools import product
 
 import pytest
 
-from contracts.topics import matches
 from identity.answers import Rules
 from identity.errors import InvalidError
 from identity.filter_rules import DENY, FILTER, covers, overlaps
 from identity.patterns import check_pattern
 from identity.rules import Permissions, check_rules
+from sluicemq.formats.topics import matches
 
 
 def paths(levels, depth):

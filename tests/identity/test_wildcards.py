@@ -6,10 +6,10 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from contracts import topics
-from contracts.errors import TopicError
 from identity.patterns import check_pattern, matches
 from identity.wildcards import allows
+from sluicemq.formats import topics
+from sluicemq.formats.errors import TopicError
 
 
 @pytest.mark.parametrize(

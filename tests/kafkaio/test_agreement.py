@@ -23,11 +23,11 @@ from contracts.topic_overrides import TopicOverrides
 from contracts.wall_clock import epoch_ms
 from kafkaio import KafkaConnection
 from kafkaio.agreement import Agreement
-from kafkaio.errors import KafkaAccessError, SettingsConflictError
 from kafkaio.settings_log import SettingsLog
 from sinks.errors import SinkFailedError
 from sinks.persisted.store import StoreSettings
 from sinks.store_agreement import StoreAgreement
+from sluicemq.kafka.errors import KafkaAccessError, SettingsConflictError
 from stores import open_store
 from stores.store_id import IdentifiedStore
 from tests.admin.cli.identity_command import Command

@@ -6,10 +6,10 @@ import pytest
 
 from bench.certificates import write_certificates
 from kafkaio import KafkaConnection
-from kafkaio.connection import resolve
-from kafkaio.errors import KafkaConfigError
-from kafkaio.security import OAuthLogin, PasswordLogin, Tls
-from kafkaio.spark import spark_options
+from sluicemq.kafka.connection import resolve
+from sluicemq.kafka.errors import KafkaConfigError
+from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+from sluicemq.kafka.spark import spark_options
 from tests.kafkaio.stores import write_pkcs12_stores
 
 PASSWORD = 'hunter2 é"\\;=#'

@@ -9,9 +9,9 @@ from confluent_kafka import KafkaError
 from contracts.kafka_topics import KafkaTopic
 from kafkaio import destinations as module
 from kafkaio.destinations import Destinations
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.shared_clients import shared_clients
 from kafkaio.topic_cache import TopicCache
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.kafkaio.mock_cluster import MockCluster
 
 GOOD, BAD = TOPICS = [KafkaTopic(name, 1, {}) for name in ("good", "bad")]

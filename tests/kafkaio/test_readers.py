@@ -11,12 +11,12 @@ import pytest
 from bench.relay import KafkaRelay
 from kafkaio import Consumer, KafkaConnection, KafkaError, KafkaException, TopicPartition
 from kafkaio.clients import new_consumer
-from kafkaio.errors import KafkaNotReadyError, OffsetsRewoundError
 from kafkaio.offsets import Offsets, first_ends
 from kafkaio.ranges import RangeReader
 from kafkaio.reader import Change, LogReader
 from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
 from kafkaio.tail import LogTail
+from sluicemq.kafka.errors import KafkaNotReadyError, OffsetsRewoundError
 from tests.kafkaio.mock_cluster import MockCluster
 
 TIMEOUT = 60

@@ -3,9 +3,9 @@
 import pytest
 
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.role_topics import create_coordinator_topics
 from kafkaio.topics import create_topics, partition_counts
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 pytestmark = pytest.mark.live
 

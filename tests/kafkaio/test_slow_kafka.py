@@ -17,9 +17,9 @@ from kafkaio.clients import new_consumer, new_transactional_producer
 from kafkaio.offsets import Offsets
 from kafkaio.preflight import check_access
 from kafkaio.ranges import RangeReader
-from kafkaio.timeouts import round_trip
 from kafkaio.topics import create_topics
 from kafkaio.transactions import transaction
+from sluicemq.kafka.timeouts import round_trip
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.new_topics import await_leaders
 

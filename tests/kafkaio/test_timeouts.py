@@ -1,7 +1,7 @@
 """Limits follow the measured round trip, and retries spread out."""
 
 from kafkaio import KafkaConnection
-from kafkaio.timeouts import Backoff, RoundTrip, round_trip
+from sluicemq.kafka.timeouts import Backoff, RoundTrip, round_trip
 
 
 def measured(*samples):

@@ -6,7 +6,7 @@ import pytest
 from kafka import TopicPartition, errors
 
 from kafkaio import topic_admin
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 
 
 @pytest.fixture

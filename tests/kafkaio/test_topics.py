@@ -11,8 +11,8 @@ from typer.main import get_command
 from admin.cli.main import app
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.topics import create_topics, partition_count
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.kafkaio.mock_cluster import MockCluster
 
 

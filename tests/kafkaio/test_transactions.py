@@ -7,9 +7,9 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
 from kafkaio import KafkaConnection, transactions
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import round_trip
 from kafkaio.transactions import fencing_producer, transaction
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 KAFKA = KafkaConnection("unused", timeout_ms=60_000)
 IMPATIENT = KafkaConnection("unused", timeout_ms=5)

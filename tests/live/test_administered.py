@@ -15,10 +15,10 @@ from admin.api.services import Services
 from admin.clients.administered import open_clients
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.kafka_topics import DEFAULT_PREFIX
 from edge.mqtt.properties import Properties
 from identity.database import open_database
 from identity.roles import Role
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores import open_store
 from tests.live.conftest import Connecting
 from tests.live.peers import TIMEOUT, Peer

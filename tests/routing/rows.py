@@ -7,7 +7,7 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts.route_table import ROUTES_TABLE_DDL
-from contracts.topics import shape_of
+from sluicemq.formats.topics import shape_of
 
 RECORDS_DDL = (
     "key binary, value binary, headers array<struct<key:string,value:binary>>, partition int, offset bigint"

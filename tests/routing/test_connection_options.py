@@ -6,16 +6,17 @@ import pytest
 from pyspark.errors import PySparkException
 
 from kafkaio import KafkaConnection
-from kafkaio.errors import KafkaAccessError, KafkaConfigError
-from kafkaio.security import PasswordLogin
 from routing import job
 from routing.connection_options import connection_options
 from routing.failures import Failure
 from routing.messages.datasource import MqttMessages
-from routing.records import sink_options, source_options
+from routing.records import sink_options
 from routing.replay import job as replay_job
 from routing.replay.replay import Replay
 from routing.routes.datasource import MqttRoutes
+from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka.security import PasswordLogin
+from sluicemq.kafka.source import source_options
 
 PASSWORD = "correct-horse"
 

@@ -8,13 +8,13 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from bench.relay import KafkaRelay
-from contracts import headers as h
-from contracts.probe_record import PROBE_KEY
 from contracts.routed_record import TOPIC
 from kafkaio.clients import new_consumer, new_producer
-from kafkaio.timeouts import RoundTrip
 from routing import drain_barrier
 from routing.drain_barrier import DrainBarrier
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka.timeouts import RoundTrip
 
 GENERATION = 3
 

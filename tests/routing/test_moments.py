@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from routing.errors import MomentError
-from routing.moments import LATEST, Moment, encode_offsets
 from routing.routes.kafka import RouteLog
+from sluicemq.formats.errors import MomentError
+from sluicemq.formats.moments import LATEST, Moment, encode_offsets
 from tests.routing.broker import Broker
 
 

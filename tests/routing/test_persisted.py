@@ -14,11 +14,11 @@ from contracts.publish_record import RouteHit, decode_routes
 from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
 from contracts.routed_record import decode_route
 from contracts.subscription_record import SubscriptionRecord
-from contracts.topics import matches
 from routing.pipeline import route
-from routing.records import source_options
 from routing.routes.datasource import MqttRoutes
 from routing.survey import survey_table
+from sluicemq.formats.topics import matches
+from sluicemq.kafka.source import source_options
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 

@@ -10,11 +10,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pyspark.sql import DataFrame, Row, SparkSession
 
-from contracts import headers as h
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.partitioner import partition_of
 from contracts.probe_record import (
-    PROBE_KEY,
     PROBE_KIND,
     ProbeAnswer,
     decode_answer,
@@ -26,8 +24,11 @@ from contracts.publish_record import PublishRecord, RouteHit, decode, routes_hea
 from contracts.publish_record import encode_headers as publish_headers
 from contracts.route_table import DEVICE, NODE, NODE0, SHARE, takes
 from contracts.routed_record import Route, decode_route
-from contracts.topics import Shape, matches, shape_of
 from routing.pipeline import route
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
+from sluicemq.formats.topics import Shape, matches, shape_of
 from tests.routing import rows
 
 TOPICS = KafkaTopics("p")

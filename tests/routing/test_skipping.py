@@ -2,11 +2,12 @@
 
 import pytest
 
-from contracts.probe_record import PROBE_KEY, is_answer
+from contracts.probe_record import is_answer
 from routing.generations import Generation
 from routing.job import Settings, prepare_query
 from routing.planning import QueryPlan
 from routing.skipping import SkippedOffsets
+from sluicemq.formats.message_table import PROBE_KEY
 
 
 def test_probes_and_partitions_without_a_proof_stay(spark):

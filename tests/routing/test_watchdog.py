@@ -8,7 +8,6 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaError, KafkaException
-from kafkaio.timeouts import RoundTrip
 from routing.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
 from routing.generations import Generation
 from routing.planning import QueryPlan
@@ -16,6 +15,7 @@ from routing.router_stats import STANDBY
 from routing.status_reporter import describe
 from routing.supervision import Supervisor
 from routing.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.health import Health
 
 

@@ -13,11 +13,11 @@ from admin.stack.health_watch import watching_health
 from admin.stack.sink import Sinks
 from admin.stack.sink_announcement import announce_sinks
 from contracts.kafka_topics import KafkaTopics
-from kafkaio.errors import KafkaAccessError
 from sinks import job, running, status_reporter, supervision
 from sinks.errors import SinkFailedError
 from sinks.progress import Progress
 from sinks.status_reporter import StatusReporter
+from sluicemq.kafka.errors import KafkaAccessError
 from telemetry.health import Failure
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.stores.servers import eventually

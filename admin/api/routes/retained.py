@@ -12,8 +12,8 @@ from admin.api.messages_models import RetainedDetailsModel, RetainedModel
 from admin.api.paging import Limit, Offset, Page, SearchOrPattern
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.retained import RetainedQuery
-from contracts.errors import TopicError
-from contracts.topics import parse_share, validate_filter
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import parse_share, validate_filter
 
 router = APIRouter(prefix="/retained", tags=["retained messages"])
 

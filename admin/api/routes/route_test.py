@@ -13,10 +13,10 @@ from admin.api.dependencies import NeedsCluster
 from admin.clients.subscriptions import SubscriptionQuery
 from admin.clients.view import ClusterView
 from admin.cluster.receivers import Message, RouteTest, RoutingContext, route_test
-from contracts.errors import TopicError
 from contracts.session_record import CONNECTED
-from contracts.topics import MAX_TOPIC_BYTES, validate_topic
 from identity.errors import InvalidError
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_topic
 
 router = APIRouter(tags=["cluster"])
 

@@ -13,8 +13,8 @@ from admin.api.paging import Limit, Offset, Page, SearchOrPattern, page
 from admin.api.routes.clients import ClientId
 from admin.clients.errors import NotFoundError, RejectedError
 from admin.clients.subscriptions import ShareGroup, SubscriptionQuery
-from contracts.errors import TopicError
-from contracts.topics import canonical_filter, validate_topic
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import canonical_filter, validate_topic
 
 router = APIRouter(tags=["subscriptions"])
 

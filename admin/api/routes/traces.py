@@ -12,9 +12,9 @@ from admin.api.caller import Operator, Viewer
 from admin.api.dependencies import NeedsCluster
 from admin.clients.errors import RejectedError
 from admin.cluster.running_traces import TraceReport
-from contracts.errors import TopicError
-from contracts.topics import MAX_TOPIC_BYTES, validate_filter
 from contracts.trace_record import LONGEST_SECONDS
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import MAX_TOPIC_BYTES, validate_filter
 
 router = APIRouter(prefix="/traces", tags=["traces"])
 

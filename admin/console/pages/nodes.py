@@ -18,7 +18,7 @@ from admin.console.widgets import facts, heading, notice, page_head
 from admin.formatting import ago, counted, duration, listed, moment, node_kind, rate, size
 from contracts.state_record import COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
-from kafkaio.timeouts import SLOW_SECONDS
+from sluicemq.kafka.timeouts import SLOW_SECONDS
 
 REFRESH_SECONDS = 5.0
 NODE_STATES = {

@@ -13,7 +13,7 @@ from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import heading, page_head
 from admin.formatting import counted
-from contracts.topics import SHARE_PREFIX
+from sluicemq.formats.topics import SHARE_PREFIX
 
 _DEFAULT_PARTITIONS = 4
 _REFRESH_SECONDS = 5.0

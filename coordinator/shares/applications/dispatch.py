@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 
 from contracts import publish_record
 from contracts.application_shares import EntityMarks, is_of_application_share
-from contracts.errors import RecordError
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import Origin
 from contracts.shared_record import RecordHeaders
 from coordinator.shares.applications.members import Member
+from sluicemq.formats.errors import RecordError
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,7 @@ from itertools import chain
 
 from contracts import shared_record
 from contracts.application_shares import EntityMarks, consumer_group, share_target, source_of
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
-from contracts.topics import ShareFilter
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
@@ -27,12 +25,14 @@ from kafkaio import (
     TopicPartition,
 )
 from kafkaio.clients import new_admin
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.records import position_of, record_headers
-from kafkaio.timeouts import round_trip
 from kafkaio.transactions import Transaction
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import ShareFilter
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -12,16 +12,17 @@ import shlex
 import time
 
 from contracts.application_shares import consumer_group, share_target
-from contracts.kafka_topics import DEFAULT_PREFIX, KafkaTopics
+from contracts.kafka_topics import KafkaTopics
 from contracts.link.application_shares import ShareRejection, parse_group
-from contracts.topics import ShareFilter
 from kafkaio import Consumer, Kafka, KafkaException, TopicPartition
 from kafkaio.clients import new_consumer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import committed_offsets
 from kafkaio.offsets import Offsets
-from kafkaio.timeouts import Backoff, round_trip
 from kafkaio.transactions import fencing_producer, transaction
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from sluicemq.formats.topics import ShareFilter
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import Backoff, round_trip
 
 log = logging.getLogger(__name__)
 

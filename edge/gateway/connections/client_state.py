@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from contracts.headers import Headers
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
+from sluicemq.formats.headers import Headers
 
 if TYPE_CHECKING:
     from edge.mqtt.packets import Publish

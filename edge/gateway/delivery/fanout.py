@@ -13,7 +13,6 @@ from operator import attrgetter
 
 from contracts import probe_record, publish_record, routed_record
 from contracts.application_shares import is_of_application_share
-from contracts.errors import RecordError
 from contracts.probe_record import ProbeAnswer
 from contracts.publish_record import PublishRecord
 from contracts.routed_record import Route
@@ -35,6 +34,7 @@ from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio import Message
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

@@ -17,7 +17,7 @@ from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 
 _SCAN_TIMEOUT = 5.0  # seconds without progress; the client's next connection to this node waits for the scan
 _SCAN_ROUND_TRIPS = 20  # by which a slow Kafka extends that

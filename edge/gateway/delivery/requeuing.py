@@ -16,11 +16,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Any
 
-from contracts import headers
 from contracts.persisted_record import Message
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.share_returner import ShareReturner
+from sluicemq.formats import headers
 
 log = logging.getLogger(__name__)
 

@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from contracts import publish_record
-from contracts.errors import RecordError
 from contracts.persisted_record import Message, packet_id
 from contracts.retained_record import is_copy
 from contracts.shared_record import is_group
@@ -21,6 +20,7 @@ from edge.gateway.subscriptions.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

@@ -13,7 +13,7 @@ from contracts import wall_clock
 from contracts.link.leases import ClusterInfo, DescribeCluster
 from contracts.link.port import Link
 from edge.gateway.link.replies import ask
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 
 log = logging.getLogger(__name__)
 

@@ -9,10 +9,10 @@ from typing import Any
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException, Message
 from kafkaio.batches import Batch
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.shared_reader import SharedReader
-from kafkaio.timeouts import START_SECONDS
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import START_SECONDS
 
 
 class Downlinks:

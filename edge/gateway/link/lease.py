@@ -9,7 +9,7 @@ import time
 from contracts.link.leases import ClusterInfo, Heartbeat, Join, LeaseRenewed, Leave
 from edge.gateway.link.clock import QUERY_ROUND_TRIPS, ClusterClock
 from edge.gateway.link.remote import RemoteLink
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.health import Failure
 
 log = logging.getLogger(__name__)

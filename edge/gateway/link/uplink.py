@@ -8,7 +8,6 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
-from contracts.delayed_record import DELAYED_PREFIX
 from contracts.link import messages
 from contracts.link.envelope import PUBLISH, Envelope
 from contracts.link.leases import Committed
@@ -16,7 +15,8 @@ from contracts.link.messages import Request
 from contracts.link.port import BEST_EFFORT, Done, InboundMessage, Log, Result
 from kafkaio import KafkaError, Message
 from kafkaio.appender import Appender
-from kafkaio.errors import KafkaIOError
+from sluicemq.formats.topics import DELAYED_PREFIX
+from sluicemq.kafka.errors import KafkaIOError
 
 logger = logging.getLogger(__name__)
 

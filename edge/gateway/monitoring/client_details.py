@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from contracts import json_text
-from contracts.system_topics import BROKERS
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.system_topics import BROKERS
 
 _ENCODED = str.maketrans({"%": "%25", "/": "%2F", "+": "%2B", "#": "%23"})
 _REASONS = {

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import logging
 
-from contracts.errors import TopicError
-from contracts.topics import validate_topic
 from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
@@ -13,6 +11,8 @@ from edge.gateway.monitoring.client_details import ClientDetails, reason_name
 from edge.mqtt.events import ConnectionEnded
 from edge.mqtt.states import State
 from kafkaio.batching import Batcher
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import validate_topic
 from telemetry.node.system_topics import SystemPublisher
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
 from contracts.link.port import Link
 from contracts.link.publishing import AwaitRouter, RouterAnswered
 from edge.gateway.link.clock import QUERY_ROUND_TRIPS
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.announcements import announce
 from telemetry.health import Failure
 from telemetry.node.event_loop import Periodic

@@ -13,7 +13,7 @@ from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.monitoring.remote_status import RemoteStatus
 from edge.gateway.publish.pipeline import PublishPipeline
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import degraded
 from telemetry.node.indicators import Indicators, round_trip_indicators
 from telemetry.node.status_reporter import StatusReporter

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import cast
 
 from contracts.link.leases import LeaseExpired
-from contracts.record_sizes import LARGEST_RECORD_BYTES
 from edge.gateway.context import EdgeContext
 from edge.gateway.gateway import Edge
 from edge.gateway.link.clock import ClusterClock
@@ -28,9 +27,10 @@ from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
 from edge.gateway.threads import to_daemon_thread
 from kafkaio.appender import Appender
-from kafkaio.errors import KafkaIOError, KafkaNotReadyError
 from kafkaio.role_topics import create_edge_topics
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
+from sluicemq.kafka.errors import KafkaIOError, KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.counters import Counters
 from telemetry.health import Failure
 from telemetry.node.event_loop import Periodic

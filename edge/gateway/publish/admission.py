@@ -5,10 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from contracts.delayed_record import DELAYED_PREFIX, parse_delayed
-from contracts.errors import TopicError
-from contracts.system_topics import SYSTEM_PREFIX, is_bridge_state
-from contracts.topics import EXCLUSIVE_PREFIX
+from contracts.delayed_record import parse_delayed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.rate import take
 from edge.gateway.publish.ingress import Ingress
@@ -16,6 +13,9 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.system_topics import SYSTEM_PREFIX, is_bridge_state
+from sluicemq.formats.topics import DELAYED_PREFIX, EXCLUSIVE_PREFIX
 from telemetry.counters import Counters
 
 if TYPE_CHECKING:

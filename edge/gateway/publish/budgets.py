@@ -11,7 +11,7 @@ import asyncio
 
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.pending import PendingPublish
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 
 _CLIENT_SHARE = 16  # one client may use a 16th of the total budget
 _STALL = 2.0  # seconds without a settled publish: one each for the barrier and the append

@@ -5,8 +5,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from contracts.delayed_record import DELAYED_PREFIX
-from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.link.port import FENCED, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, ROUTER_BEHIND
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
@@ -19,7 +17,9 @@ from edge.mqtt.packets import Publish
 from edge.mqtt.payload_format import is_as_indicated
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
-from kafkaio.timeouts import round_trip
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
+from sluicemq.formats.topics import DELAYED_PREFIX
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.stall_watchdog import StallWatchdog
 
 log = logging.getLogger(__name__)

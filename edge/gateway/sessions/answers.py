@@ -7,12 +7,12 @@ import logging
 from collections import deque
 
 from contracts import session_event
-from contracts.errors import RecordError
 from contracts.session_event import Granted, Refused
 from edge.gateway.context import EdgeContext
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from kafkaio import Message
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
-from kafkaio.timeouts import round_trip
+from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,6 @@ import uuid
 
 from contracts.publish_record import connection_headers
 from contracts.shared_record import is_group
-from contracts.system_topics import is_bridge_state
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
@@ -15,6 +14,7 @@ from edge.gateway.publish.admission import will_refusal
 from edge.gateway.sessions.will_publishing import is_oversize, will_of
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.system_topics import is_bridge_state
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.link.port import Done, Result
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
@@ -19,6 +18,7 @@ from contracts.will_record import Will
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 
 
 class WillPublishing:

@@ -13,10 +13,10 @@ from typing import Annotated, Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from contracts.errors import TopicError
 from contracts.shared_record import is_group
-from contracts.topics import stays_within_level, validate_filter
 from edge.mqtt.packets import Subscription
+from sluicemq.formats.errors import TopicError
+from sluicemq.formats.topics import stays_within_level, validate_filter
 
 log = logging.getLogger(__name__)
 

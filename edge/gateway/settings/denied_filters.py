@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from contracts.topics import EXCLUSIVE_PREFIX, parse_share, validate_filter
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, parse_share, validate_filter
 
 
 class DeniedFilters:

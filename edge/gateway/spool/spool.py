@@ -11,14 +11,14 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from contracts.delayed_record import DELAYED_PREFIX
 from contracts.link.port import Done, InboundMessage, Result
 from contracts.state_record import SpoolState
-from contracts.system_topics import BROKERS
 from edge.gateway.spool.backlog import Backlog
 from edge.gateway.spool.database import SpoolDatabase
 from edge.gateway.spool.exchanges import SpooledExchanges
 from edge.gateway.spool.writer import DURABLE, SpoolWriter
+from sluicemq.formats.system_topics import BROKERS
+from sluicemq.formats.topics import DELAYED_PREFIX
 from telemetry.counters import Counters
 from telemetry.health import Failure
 from telemetry.node.indicators import Indicators

@@ -17,7 +17,6 @@ from contracts.link.subscriptions import CheckClaim, Holder
 from contracts.session_event import Subscription
 from contracts.shared_record import is_group
 from contracts.subscription_record import CLAIMED, HELD
-from contracts.topics import is_exclusive, parse_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.link.replies import ask, reply
 from edge.gateway.subscriptions.registry import Registry
@@ -25,6 +24,7 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.topics import is_exclusive, parse_exclusive
 
 log = logging.getLogger(__name__)
 

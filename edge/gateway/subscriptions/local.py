@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 
 from contracts.routed_record import is_of_rule, partition_at_source
 from contracts.shared_record import is_group
-from contracts.topics import Shape, candidate_keys, shape_of
+from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 Subscriber = TypeVar("Subscriber")
 

@@ -11,7 +11,6 @@ from contracts import session_event
 from contracts.link.subscriptions import RemoveLeftovers
 from contracts.session_event import Granted
 from contracts.shared_record import is_group
-from contracts.topics import is_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
@@ -31,6 +30,7 @@ from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from sluicemq.formats.topics import is_exclusive
 from telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]

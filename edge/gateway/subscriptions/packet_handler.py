@@ -16,7 +16,6 @@ from contracts import session_event
 from contracts.link.port import Result
 from contracts.session_subscriptions import ended_together
 from contracts.shared_record import is_group
-from contracts.topics import is_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.exclusive import Exclusive, unwrapped
@@ -29,6 +28,7 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.topics import is_exclusive
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""

@@ -10,10 +10,10 @@ from contracts.link.port import FENCED, Done, Link, Log, Result
 from contracts.session_event import APPLICATION, SessionEvent, Subscribed, Subscription, Unsubscribed
 from contracts.session_subscriptions import portions_of, record_of
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KIND
-from contracts.topics import is_exclusive
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.session_events import SessionEvents
+from sluicemq.formats.topics import is_exclusive
 
 
 def kind_of(connection: Connection) -> str:

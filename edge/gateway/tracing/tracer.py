@@ -9,8 +9,6 @@ from collections import OrderedDict
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from contracts import headers as h
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import InboundMessage, Result
 from contracts.persisted_record import Message
@@ -22,6 +20,8 @@ from edge.mqtt.message import OutgoingMessage
 from edge.mqtt.packets import Publish
 from kafkaio import Message as KafkaMessage
 from kafkaio.records import position_of, record_headers
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
 
 MAX_STEPS = 1_000
 """Per second. Further steps are only counted, so that tracing `#` cannot flood Kafka."""

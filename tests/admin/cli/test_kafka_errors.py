@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kafkaio.errors import KafkaAccessError, KafkaConfigError
+from sluicemq.kafka.errors import KafkaAccessError, KafkaConfigError
 
 
 @pytest.mark.parametrize(("error", "status"), [(KafkaConfigError, 2), (KafkaAccessError, 1)])

@@ -6,8 +6,8 @@ import pytest
 
 from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from kafkaio.errors import KafkaAccessError, KafkaNotReadyError
 from kafkaio.topics import check_cleanup_policies
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 from tests.admin.topic_states import as_first_released, wait_for_setting
 
 pytestmark = pytest.mark.live

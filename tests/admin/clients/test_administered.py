@@ -31,9 +31,9 @@ from contracts.retained_record import RetainedRecord
 from contracts.session_event import DISCONNECT, CommandGiven
 from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
 from kafkaio.clients import new_consumer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 TIMEOUT = 120.0
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)

@@ -14,13 +14,13 @@ from admin.clients.sessions import ApplicationProgress, ClientQuery, SessionsVie
 from admin.clients.subscriptions import SubscriptionQuery, SubscriptionsView
 from contracts import retained_record, session_record, subscription_record
 from contracts.application_progress import Progress
-from contracts.errors import RecordError
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.session_event import InboundExchange, Subscription
 from contracts.session_record import CONNECTED, OFFLINE, KeptWill, SessionRecord
 from contracts.subscription_record import SubscriptionRecord
 from contracts.will_record import Will
+from sluicemq.formats.errors import RecordError
 
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
 AWAY = SessionRecord(OFFLINE, "gw1", "b", "c1", 60, 5, "DEVICE", 7, 9, True, sent=(1, 2, 3))

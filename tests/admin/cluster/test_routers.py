@@ -7,7 +7,7 @@ import pytest
 
 from admin.cluster.overview import overview
 from contracts import state_record
-from contracts.errors import RecordError
+from sluicemq.formats.errors import RecordError
 from tests.admin.cluster.fakes import ACTIVE, GATEWAY, ROUTER, STANDBY, FakeStates
 
 SUCCESSOR = replace(STANDBY, state="running", is_active=True, generation=6)

@@ -9,10 +9,10 @@ from contracts import state_record
 from coordinator.errors import DuplicateNodeError
 from coordinator.shares.dispatcher import Dispatcher
 from edge.mqtt.packets import Subscription
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups import stalls
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from sluicemq.kafka.errors import KafkaNotReadyError
 from telemetry.node import component_health
 from telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join

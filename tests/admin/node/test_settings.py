@@ -10,10 +10,10 @@ from bench.relay import KafkaRelay
 from contracts.cluster_settings import KEY_PREFIX
 from edge.gateway.errors import GatewayError
 from kafkaio.agreement import Agreement
-from kafkaio.errors import SettingsConflictError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.settings_log import SettingsLog
+from sluicemq.kafka.errors import SettingsConflictError
 from tests.edge.gateway.delivery.applications.test_on_kafka import application as session
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually

@@ -13,7 +13,7 @@ from admin.stack.supervisor import Part
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import KafkaConnection
-from kafkaio.security import PasswordLogin
+from sluicemq.kafka.security import PasswordLogin
 from tests.admin.topic_states import as_first_released, wait_for_setting, wait_until
 
 

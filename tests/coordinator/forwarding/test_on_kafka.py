@@ -11,7 +11,7 @@ from contracts.persisted_log import PartitionBatch, Position, Repeats
 from coordinator.forwarding import writer
 from edge.mqtt.properties import Properties
 from kafkaio.clients import new_admin, new_producer
-from kafkaio.errors import OffsetsRewoundError
+from sluicemq.kafka.errors import OffsetsRewoundError
 from stores import open_store
 from tests.coordinator.sessions.test_fencing_on_kafka import HoldingRelay, InspectedSocket
 from tests.edge.gateway.delivery.applications.test_on_kafka import Application

@@ -4,12 +4,12 @@ import pytest
 from confluent_kafka import Producer
 
 from contracts import publish_record
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import RouteHit
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.transactions import Transaction
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.live.peers import TIMEOUT, Peer, eventually
 
 pytestmark = pytest.mark.live

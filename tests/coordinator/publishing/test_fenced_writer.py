@@ -13,10 +13,10 @@ from coordinator.publishing.batch_publisher import Prepared
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions, Record
 from kafkaio.clients import new_producer
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import round_trip
 from kafkaio.topics import create_topics
 from kafkaio.transactions import fencing_producer, transaction
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 from tests.coordinator.publishing.test_batch_publisher import batch_publisher, publication, records
 from tests.live.peers import within
 

@@ -18,8 +18,8 @@ from edge.gateway.settings.config import GatewayConfig
 from kafkaio import KafkaError
 from kafkaio.appender import Appender
 from kafkaio.clients import new_admin
-from kafkaio.errors import OffsetsRewoundError
 from kafkaio.topics import create_topics
+from sluicemq.kafka.errors import OffsetsRewoundError
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.live.peers import Peer, eventually
 

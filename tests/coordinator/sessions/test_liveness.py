@@ -14,7 +14,7 @@ from coordinator.sessions import fences, leases, liveness
 from coordinator.sessions.node_id import check_not_leased
 from kafkaio import Message
 from kafkaio.batches import Batch
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.coordinator.sessions.test_membership import ME, OTHER, group
 
 EDGE = ("edge1", "e")

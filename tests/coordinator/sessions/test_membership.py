@@ -10,9 +10,9 @@ from contracts.consumer_groups import sessions_group
 from coordinator.errors import DuplicateNodeError
 from coordinator.sessions import node_id
 from coordinator.sessions.membership import RECOVERY, AbsenceTracker
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.members import GroupMembers
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import RoundTrip
 
 ME, OTHER, AGAIN = ("gw1", "a"), ("gw2", "b"), ("gw2", "c")
 

@@ -13,8 +13,8 @@ from coordinator.shares.appends import Appends
 from coordinator.shares.dispatcher import Dispatcher
 from kafkaio import TopicPartition
 from kafkaio.clients import new_consumer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.transactions import Transaction
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.shares.test_dispatcher import Members, Router
 from tests.live.peers import eventually
 

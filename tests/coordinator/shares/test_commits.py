@@ -16,8 +16,8 @@ from coordinator.shares.commits import INTERVAL, Commits, MembersChangedError
 from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.writing import Records
 from coordinator.subscriptions.groups import ShareGroups
-from kafkaio.errors import KafkaNotReadyError
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.coordinator.shares.test_dispatch import G, message
 from tests.kafkaio.groups.batches import batch_on
 

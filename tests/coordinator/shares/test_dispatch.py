@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from contracts.probe_record import PROBE_KEY
 from contracts.share_strategies import Strategies, StrategyName
 from contracts.shared_record import SOURCES, RecordHeaders
 from coordinator.shares import dispatch as dispatch_module
@@ -23,6 +22,7 @@ from coordinator.shares.dispatch import (
     receiver,
 )
 from coordinator.subscriptions.groups import Member
+from sluicemq.formats.message_table import PROBE_KEY
 
 G = "$share/g/t"
 

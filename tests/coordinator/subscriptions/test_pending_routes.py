@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from contracts.publish_record import RouteHit, routes_header
 from contracts.route_table import APP, DEVICE, NODE, NODE0, routes_of, takes
 from contracts.subscription_record import SubscriptionRecord
-from contracts.topics import matches
 from coordinator.subscriptions.pending_routes import PendingRoutes
+from sluicemq.formats.topics import matches
 
 FILTERS = st.sampled_from(["a/b", "a/+", "a/#", "+/b", "#", "b", "$SYS/#", "+/+/c"])
 TOPICS = st.sampled_from(["a/b", "a", "b", "$SYS/x", "a/b/c", "x/y/c"])

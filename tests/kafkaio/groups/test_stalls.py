@@ -2,8 +2,8 @@
 
 from unittest.mock import Mock
 
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups.stalls import STALLED_SECONDS, Stalls
+from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 def test_a_batch_that_keeps_failing_is_a_stall_although_every_reload_succeeds():

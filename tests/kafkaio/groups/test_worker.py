@@ -10,7 +10,6 @@ from bench.relay import KafkaRelay
 from contracts.kafka_topics import KafkaTopic
 from kafkaio import TopicPartition
 from kafkaio.clients import new_producer
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.groups import members, stalls, worker, writers
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.members import GroupDescriber
@@ -19,6 +18,7 @@ from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from kafkaio.transactions import Transaction
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.live.peers import eventually
 from tests.new_topics import await_leaders
 

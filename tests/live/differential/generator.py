@@ -10,11 +10,11 @@ import itertools
 import random
 from dataclasses import dataclass, field, replace
 
-from contracts.topics import matches
 from edge.mqtt.packets import Connect, Disconnect, Publish, Subscribe, Subscription, Unsubscribe, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
+from sluicemq.formats.topics import matches
 from tests.live.differential.script import Script, Step
 
 TOPICS = ("a", "a/b", "c/b", "a/")

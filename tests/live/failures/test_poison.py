@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
-from contracts.probe_record import PROBE_KEY
+from sluicemq.formats.message_table import PROBE_KEY
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS, SECONDS_TO_COME_BACK
 from tests.live.peers import Peer, eventually

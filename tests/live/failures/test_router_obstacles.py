@@ -9,10 +9,10 @@ from confluent_kafka import Producer
 
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from contracts.headers import Headers
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord, RouteHit, encode_headers
 from edge.mqtt.packets import Publish
+from sluicemq.formats.headers import Headers
 from tests.live.conftest import Connecting
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]

@@ -1,4 +1,4 @@
-"""Candidate keys against the oracle: contracts.topics."""
+"""Candidate keys against the oracle: sluicemq.formats.topics."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from hypothesis import strategies as st
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F  # noqa: N812
 
-from contracts.topics import Shape, candidate_keys, matches, shape_of
 from routing.columns.candidates import (
     MAX_COMPILED_DEPTH,
     MAX_COMPILED_SHAPES,
@@ -15,6 +14,7 @@ from routing.columns.candidates import (
     candidates_of_shapes,
     split_shapes,
 )
+from sluicemq.formats.topics import Shape, candidate_keys, matches, shape_of
 
 level = st.sampled_from(["", "a", "b", "€", "$x", "a b", "\\", "x" * 40])
 topic = st.lists(level, min_size=1, max_size=5).map("/".join).filter(bool)

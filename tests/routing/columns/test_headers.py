@@ -2,8 +2,9 @@
 
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from contracts.publish_record import ROUTES_DDL, RouteHit, routes_header
-from routing.columns.headers import HEADERS_DDL, in_band_routes
+from contracts.publish_record import RouteHit, routes_header
+from sluicemq.columns.headers import HEADERS_DDL, in_band_routes
+from sluicemq.formats.message_table import ROUTES_DDL
 
 TEXTS = ["a/+", "", 'say "hi"', "back\\slash", "new\nline", "ü/温度/🌡", '","node":"x', "\x7f", "x" * 65_535]
 

@@ -17,16 +17,18 @@ from hypothesis import strategies as st
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
-from contracts.kafka_topics import MAX_ROUTED_RECORD_BYTES, KafkaTopics
-from contracts.probe_record import PROBE_KEY, PROBE_KIND, encode_headers, is_answer
-from contracts.publish_record import ROUTES_DDL, MessageProperties, PublishRecord, RouteHit
+from contracts.kafka_topics import KafkaTopics
+from contracts.probe_record import PROBE_KIND, encode_headers, is_answer
+from contracts.publish_record import MessageProperties, PublishRecord, RouteHit
 from contracts.publish_record import encode_headers as publish_headers
 from contracts.routed_record import RULE_STRIDE, RULES, Route, decode_route
-from contracts.topics import Shape, matches
 from routing.hooks.hooks import Hooks
 from routing.hooks.messages import matching_hits
 from routing.pipeline import route
 from routing.size_guard import SizeLimits
+from sluicemq.formats.message_table import PROBE_KEY, ROUTES_DDL
+from sluicemq.formats.message_topics import MAX_ROUTED_RECORD_BYTES
+from sluicemq.formats.topics import Shape, matches
 from tests.routing import rows
 
 TOPICS = KafkaTopics("p")

@@ -9,15 +9,14 @@ import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.message_table import MESSAGES_TABLE_DDL
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import (
     MessageProperties,
     PublishRecord,
     RouteHit,
     encode_headers,
 )
-from routing.transforms.messages import read_messages, without_probes
+from sluicemq.columns.messages import read_messages, without_probes
+from sluicemq.formats.message_table import MESSAGES_TABLE_DDL, PROBE_KEY
 from tests.routing.broker import Broker
 
 PROPERTIES = MessageProperties(

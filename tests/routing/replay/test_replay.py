@@ -16,13 +16,13 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import RouteHit
 from contracts.routed_record import decode_route
 from routing.errors import ReplayError
-from routing.moments import LATEST, encode_offsets
 from routing.replay import run
 from routing.replay.job import parse_arguments
 from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
+from sluicemq.formats.moments import LATEST, encode_offsets
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment
 

@@ -14,9 +14,9 @@ from pyspark.sql import DataFrame, Row, SparkSession
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.subscription_record import SubscriptionRecord, encode_key, encode_value
 from routing.errors import PastTableError
-from routing.moments import encode_offsets
 from routing.routes.assumptions import Assumptions
 from routing.routes.past import LAG_SETTING, PastPartition
+from sluicemq.formats.moments import encode_offsets
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker
 

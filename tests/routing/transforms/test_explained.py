@@ -7,12 +7,12 @@ from typing import Any
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.message_table import SUBSCRIPTIONS_TABLE_DDL
 from contracts.route_table import routes_of
 from contracts.subscription_record import SubscriptionRecord
-from contracts.topics import Shape
 from routing.transforms.explained import explain_clients, explain_targets
 from routing.transforms.in_band import drop_in_band
+from sluicemq.formats.message_table import SUBSCRIPTIONS_TABLE_DDL
+from sluicemq.formats.topics import Shape
 from tests.routing import rows
 
 ROUTES = (

@@ -1,7 +1,8 @@
 """A generation skips its predecessor's markers."""
 
-from contracts.probe_record import PROBE_KEY, encode_application_headers, encode_headers
+from contracts.probe_record import encode_application_headers, encode_headers
 from routing.transforms.old_markers import drop_old_markers
+from sluicemq.formats.message_table import PROBE_KEY
 
 
 def test_only_old_probes_with_routes_are_dropped(spark):

@@ -6,16 +6,16 @@ import pytest
 from chispa import assert_df_equality
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.probe_record import PROBE_KIND
 from contracts.publish_record import decode
 from contracts.route_table import APP, APPSHARE, DEVICE, NODE, NODE0, SHARE, takes
-from contracts.topics import Shape
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import read_publishes
 from routing.transforms.routed import address_records
 from routing.transforms.targets import join_routes
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.topics import Shape
 from tests.routing import rows
 
 HEADERS = "array<struct<key:string,value:binary>>"

@@ -11,12 +11,12 @@ from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 
-from contracts.archive import DELTA_SETTINGS
 from contracts.kafka_topics import KafkaTopics
 from routing.replay.replay import Replay
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.errors import PositionLostError
+from sluicemq.formats.archive import DELTA_SETTINGS
 
 _VACUUM = "vacuum"
 

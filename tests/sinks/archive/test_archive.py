@@ -13,15 +13,15 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 
 from contracts import publish_record
-from contracts.topics import Shape
 from routing.pipeline import route
 from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours
 from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.job import Settings, supervised
-from sinks.archive.records import PARTITION_COLUMNS, RAW_COLUMNS
 from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
+from sluicemq.formats.archive import PARTITION_COLUMNS, RAW_COLUMNS
+from sluicemq.formats.topics import Shape
 from tests.job_process import kill_jvm
 from tests.routing import rows as routing_rows
 from tests.sinks.process import sink_process, wait_until_started

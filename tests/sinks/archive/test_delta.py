@@ -18,13 +18,13 @@ from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
 from admin.stack.jars import delta_jars
-from contracts.archive import DELTA_LOG, ArchiveFormat
 from contracts.kafka_topics import KafkaTopics
 from routing.errors import ReplayError
-from routing.moments import EARLIEST, LATEST
 from routing.replay.replay import Replay
 from sinks.archive.job import Settings, supervised
 from sinks.errors import DeltaMissingError
+from sluicemq.formats.archive import DELTA_LOG, ArchiveFormat
+from sluicemq.formats.moments import EARLIEST, LATEST
 from tests.job_process import kill_jvm
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes

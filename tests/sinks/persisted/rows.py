@@ -7,10 +7,10 @@ from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped]
 
-from contracts import headers as h
 from contracts.persisted_record import EventKind, encode_event
 from contracts.routed_record import TOPIC, encode_id
 from sinks.persisted.records import COLUMNS
+from sluicemq.formats import headers as h
 
 Row = dict[str, Any]
 PARTITION = 3

@@ -9,17 +9,18 @@ from dataclasses import asdict
 
 import pytest
 
-from contracts import headers as h
-from contracts.errors import RecordError
 from contracts.persisted_log import PartitionFold
 from contracts.persisted_record import EVENT, EventKind, Message, decode
-from contracts.probe_record import PROBE_KEY, is_answer
+from contracts.probe_record import is_answer
 from contracts.retained_record import COPIES
 from contracts.routed_record import RULES, TOPIC, encode_id
 from sinks.outcomes import decode_outcome
 from sinks.persisted import folding
 from sinks.persisted.cancelling import cancel_acknowledged
 from sinks.persisted.folding import FoldTask, fold_partitions
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+from sluicemq.formats.message_table import PROBE_KEY
 from tests.sinks.persisted.rows import PARTITION, Row, arrow, event, message, row
 
 CLIENTS = ("a", "b", "gerät")

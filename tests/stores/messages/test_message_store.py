@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from contracts.errors import TopicError
+from sluicemq.formats.errors import TopicError
 from stores import StalePositionError, StoreUrlError
 from stores.messages import ArrivedMessage, MessageRange, MessageStore
 from tests.stores.servers import StoreServer, running

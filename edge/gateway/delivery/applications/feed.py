@@ -13,7 +13,6 @@ from dataclasses import dataclass
 
 from contracts import probe_record
 from contracts.application_progress import Progress
-from contracts.errors import RecordError
 from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
@@ -25,6 +24,7 @@ from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from kafkaio import Message as KafkaMessage
 from kafkaio.records import position_of, record_headers
+from sluicemq.formats.errors import RecordError
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)

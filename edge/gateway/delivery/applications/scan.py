@@ -7,13 +7,13 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from contracts import persisted_record
-from contracts.errors import RecordError
 from contracts.persisted_record import Message
 from contracts.shared_record import is_group
 from edge.gateway.delivery.applications.readers import Readers
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
 from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
 
 
 class ShareScan:

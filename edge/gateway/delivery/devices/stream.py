@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from contracts.errors import RecordError
 from contracts.link import messages
 from contracts.link.forwarding import RESET, Command, Detach, Frame, Page, StreamRequest
 from contracts.link.port import Link
 from edge.gateway.delivery.devices.buffer import Buffer
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

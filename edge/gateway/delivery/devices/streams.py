@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from contracts.errors import RecordError
 from contracts.link import messages
 from contracts.link.forwarding import Frame, GetPersistedPartitions, PersistedPartitions
 from contracts.link.messages import CoordinatorChanged
@@ -18,6 +17,7 @@ from edge.gateway.delivery.devices.stream import Stream
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.tracing.tracing import Tracing
 from kafkaio import Message
+from sluicemq.formats.errors import RecordError
 
 log = logging.getLogger(__name__)
 

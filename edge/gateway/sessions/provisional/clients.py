@@ -11,7 +11,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from contracts.delayed_record import DELAYED_PREFIX
 from contracts.link.port import FENCED, Done, Result
 from contracts.session_event import ConnectionEnded as Ended
 from contracts.session_event import ConnectRequested, DisconnectWanted, ExchangeReleased, Granted
@@ -32,6 +31,7 @@ from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
+from sluicemq.formats.topics import DELAYED_PREFIX
 
 _FINAL_ACKS = 1.0  # seconds that a disconnect waits for the spool, so that the client need not resend
 _POLL = 0.02  # seconds

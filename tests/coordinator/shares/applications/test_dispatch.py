@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from contracts.application_shares import SOURCES, EntityMarks
-from contracts.probe_record import PROBE_KEY
 from contracts.share_strategies import UNKNOWN, Origin
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
+from sluicemq.formats.message_table import PROBE_KEY
 
 
 def headers(source: tuple[int, int], qos: bytes = b"1", filter: str = "t") -> list[tuple[str, bytes | None]]:

@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from contracts.errors import RecordError
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.leases import Fence
@@ -13,6 +12,7 @@ from coordinator.services import Services
 from coordinator.shares.applications import service
 from coordinator.subscriptions.groups import ShareGroups
 from edge.gateway.subscriptions.share_members import ShareMembers
+from sluicemq.formats.errors import RecordError
 from tests.edge.gateway.subscriptions.harness import FakeClient, idle
 from tests.links import FakeLink
 

@@ -14,10 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts import routed_record
-from contracts.headers import FILTER, ID, Headers
-from contracts.probe_record import PROBE_KEY
 from contracts.publish_record import PublishRecord, encode_headers
-from contracts.topics import matches
 from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.limits.outflow import Outflow
@@ -29,6 +26,9 @@ from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
+from sluicemq.formats.headers import FILTER, ID, Headers
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.formats.topics import matches
 from telemetry.counters import Counters
 from tests.edge.mqtt.connection_pair import packet_bytes
 from tests.edge.mqtt.test_reading import read_all

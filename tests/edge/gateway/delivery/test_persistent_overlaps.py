@@ -13,9 +13,9 @@ from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
 from contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from contracts.topics import matches
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.packets import Publish
+from sluicemq.formats.topics import matches
 from tests.edge.gateway.delivery.devices.client import FakeConnection
 from tests.edge.gateway.delivery.devices.test_feed import Setting as FeedSetting
 from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Record, Sent, Setting, by, shown

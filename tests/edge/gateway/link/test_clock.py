@@ -9,7 +9,7 @@ from contracts import wall_clock
 from contracts.link.leases import ClusterInfo
 from edge.gateway.link import clock as clock_module
 from edge.gateway.link.clock import ClusterClock
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.links import FakeLink
 
 HOUR_MS = 3_600_000

@@ -8,9 +8,9 @@ from bench.relay import KafkaRelay
 from coordinator.intake.commits import Commits
 from edge.gateway.errors import DuplicateNodeError, LeaseExpiredError
 from edge.mqtt.packets import Will
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 

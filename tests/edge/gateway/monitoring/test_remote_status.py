@@ -6,7 +6,7 @@ from contracts.link.monitoring import CoordinatorStatus, GetCoordinatorStatus
 from contracts.link.publishing import AwaitRouter, RouterAnswered
 from coordinator.services import Services
 from edge.gateway.monitoring import remote_status
-from kafkaio.timeouts import RoundTrip
+from sluicemq.kafka.timeouts import RoundTrip
 from tests.links import FakeLink
 
 

@@ -11,7 +11,7 @@ from edge.gateway.access.access import load_providers
 from edge.gateway.remote_edge import create_edge
 from edge.gateway.settings.config import GatewayConfig
 from identity.errors import DatabaseUnavailableError
-from kafkaio.errors import KafkaAccessError
+from sluicemq.kafka.errors import KafkaAccessError
 from tests.edge.gateway.offline.test_on_kafka import readiness
 from tests.live.peers import Peer, eventually
 

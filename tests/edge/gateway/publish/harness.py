@@ -9,8 +9,6 @@ from types import SimpleNamespace
 
 from confluent_kafka import KafkaError
 
-from contracts.headers import Headers
-from contracts.kafka_topics import MAX_PACKET_BYTES
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.delayed_quota import DelayedQuota
@@ -24,6 +22,8 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.states import State
 from identity.rules import Permissions
+from sluicemq.formats.headers import Headers
+from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from telemetry.counters import Counters
 from tests.links import FakeLink
 

@@ -16,10 +16,10 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.mqtt import packets
 from edge.mqtt.properties import Properties
 from edge.mqtt.writing import write_packet
-from kafkaio.errors import KafkaNotReadyError
 from kafkaio.record_limits import check_packet_limit, record_limit
 from kafkaio.topics import create_topics
 from routing.size_guard import SizeLimits, size_limits
+from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.delayed.test_on_kafka import Log
 from tests.live.peers import V5, Peer, eventually
 

@@ -10,10 +10,10 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from contracts.topics import validate_filter
 from edge.gateway.settings.auto_subscribe import AutoSubscription, subscriptions_for
 from edge.gateway.settings.config import GatewayConfig
 from edge.mqtt.packets import Subscription
+from sluicemq.formats.topics import validate_filter
 
 NAMES = st.text(
     st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=12

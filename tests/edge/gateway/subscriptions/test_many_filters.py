@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from contracts import session_event, subscription_record
-from contracts.kafka_topics import MAX_PUBLISH_RECORD_BYTES
 from contracts.link.application_shares import PrepareShare, SharePrepared, ShareRejection
 from contracts.link.port import Result
 from coordinator.subscriptions.requests import SubscriptionRequests
@@ -19,6 +18,7 @@ from edge.gateway.subscriptions.work_queue import BATCH, WINDOW
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from edge.mqtt.packets import Subscribe, Subscription, Unsubscribe
 from edge.mqtt.states import State
+from sluicemq.formats.message_topics import MAX_PUBLISH_RECORD_BYTES
 from telemetry.counters import Counters
 from tests.coordinator.retained.fakes import FakeCoordinator
 from tests.edge.gateway.subscriptions.harness import Connections, FakeClient, edge_context

@@ -10,7 +10,6 @@ from confluent_kafka import Message as KafkaMessage
 
 from contracts import probe_record
 from contracts.application_progress import Progress
-from contracts.headers import FILTER, ID, Headers
 from contracts.link.port import FENCED, Done, Result
 from contracts.persisted_record import packet_id
 from contracts.publish_record import MessageProperties
@@ -26,6 +25,7 @@ from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
+from sluicemq.formats.headers import FILTER, ID, Headers
 from telemetry.counters import Counters
 from tests.edge.gateway.delivery.devices.client import FakeConnection, message_headers
 

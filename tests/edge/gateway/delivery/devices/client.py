@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Iterator, Mapping
 
 from contracts import routed_record
-from contracts.headers import FILTER, ID, Headers
 from contracts.persisted_record import Message
 from contracts.publish_record import MessageProperties, PublishRecord, encode_headers
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
@@ -16,6 +15,7 @@ from edge.mqtt.packets import Connect, Packet
 from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.server import ServerConnection
+from sluicemq.formats.headers import FILTER, ID, Headers
 from tests.edge.mqtt.connection_pair import packet_bytes
 from tests.edge.mqtt.test_reading import read_all
 

@@ -1,0 +1,124 @@
+"""Reads an archive that sinks.archive has written, in either format."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from functools import cached_property
+
+from pyspark.errors import AnalysisException
+from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
+
+from sluicemq.columns.offsets import before
+from sluicemq.columns.sources import has_source
+from sluicemq.formats.archive import (
+    DELTA_LOG,
+    DELTA_PACKAGE,
+    DELTA_POSITIONS,
+    PARQUET_DETAILS,
+    PARQUET_LOG,
+    PLAIN_COLUMNS,
+    ArchiveFormat,
+)
+from sluicemq.formats.errors import ArchiveError
+from sluicemq.formats.moments import Moment, record_time
+
+_RECENT = 20
+"""Delta commits to search for offsets before the full history; enough unless others change the table often."""
+
+
+class Archive:
+    """The archive at a path or URI."""
+
+    def __init__(self, spark: SparkSession, path: str) -> None:
+        self._spark = spark
+        self._path = path.rstrip("/")
+
+    def records(self, start: Moment, end: Moment) -> DataFrame:
+        """The records between two positions: Kafka's columns, and the partition columns `date` and `hour`.
+
+        Raises:
+            ArchiveError: Spark lacks the Delta package.
+        """
+        records = self._spark.read.format(self._format).load(self._path).drop(*PLAIN_COLUMNS)
+        records = records.where(~before(start) & before(end))
+        if {"date", "hour"} <= set(records.columns):
+            records = records.where(_in_hours(start, end))
+        return records
+
+    def positions(self) -> dict[int, int]:
+        """The next Kafka offset of each partition. A later call of `records` has everything before them.
+
+        Raises:
+            ArchiveError: There is no commit.
+        """
+        is_delta = self._format is ArchiveFormat.DELTA
+        found = delta_positions(self._spark, self._path) if is_delta else self._parquet_positions()
+        if found is None:
+            raise ArchiveError(f"{self._path} has no archive: give the folder of `sluicemq submit archive`")
+        return found
+
+    @cached_property
+    def _commits(self) -> list[str]:
+        """The files of either format's log, listed by Spark because a Connect client cannot reach them."""
+        reader = self._spark.read.format("binaryFile")
+        try:
+            return reader.load(f"{self._path}/{{{DELTA_LOG},{PARQUET_LOG}}}").inputFiles()
+        except AnalysisException as error:
+            if "PATH_NOT_FOUND" in str(error):
+                return []
+            raise
+
+    @property
+    def _format(self) -> ArchiveFormat:
+        """Reading a Delta Lake table as Parquet would include files that its log excludes."""
+        if not any(f"/{DELTA_LOG}/" in file for file in self._commits):
+            return ArchiveFormat.PARQUET
+        if not has_source(self._spark, ArchiveFormat.DELTA):
+            raise ArchiveError(
+                f"{self._path} is a Delta Lake table: start Spark with Delta's package and settings"
+                f" ({DELTA_PACKAGE} for Spark 4.2)"
+            )
+        return ArchiveFormat.DELTA
+
+    def _parquet_positions(self) -> dict[int, int] | None:
+        names = (file.rpartition("/")[2].partition(".") for file in self._commits)
+        numbers = [int(number) for number, _, kind in names if kind == "compact" and number.isdecimal()]
+        if not numbers:
+            return None
+        commit = self._spark.read.text(f"{self._path}/{PARQUET_LOG}/{max(numbers)}.compact")
+        [[pointer]] = commit.where(F.get_json_object("value", "$.isDir") == "true").collect()
+        name = json.loads(pointer)["path"].rpartition("/")[2]
+        [[details]] = self._spark.read.text(f"{self._path}/{PARQUET_DETAILS}/{name}").collect()
+        return _by_partition(json.loads(details)["positions"])
+
+
+def delta_table(path: str) -> str:
+    """A Delta Lake table's name in SQL."""
+    return "delta.`{}`".format(path.replace("`", "``"))
+
+
+def delta_positions(spark: SparkSession, path: str) -> dict[int, int] | None:
+    """The offsets of the latest commit that has any; compactions and other writers' commits have none."""
+    for limit in (f" LIMIT {_RECENT}", ""):
+        history = spark.sql(f"DESCRIBE HISTORY {delta_table(path)}{limit}")
+        with_offsets = history.where(history["userMetadata"].contains(DELTA_POSITIONS))
+        if newest := with_offsets.orderBy("version", ascending=False).first():
+            return _by_partition(json.loads(newest["userMetadata"])[DELTA_POSITIONS])
+    return None
+
+
+def _by_partition(offsets: Mapping[str, int]) -> dict[int, int]:
+    return {int(partition): offset for partition, offset in offsets.items()}
+
+
+def _in_hours(start: Moment, end: Moment) -> Column:
+    """A condition on the partition columns alone, so that Spark skips the other hours' files."""
+    date, hour = F.col("date").cast("date"), F.col("hour").cast("int")
+    found = F.lit(True)
+    if (at := record_time(start.at_ms)) is not None:
+        found &= (date > at.date()) | ((date == at.date()) & (hour >= at.hour))
+    if (at := record_time(end.at_ms)) is not None:
+        found &= (date < at.date()) | ((date == at.date()) & (hour <= at.hour))
+    return found

@@ -1,0 +1,75 @@
+"""How to reach a Kafka cluster: the one value that every client is made from."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from sluicemq.kafka.errors import KafkaConfigError
+from sluicemq.kafka.properties.client_file import read_client_file
+from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+
+CONFIG_VARIABLE = "SLUICEMQ_KAFKA_CONFIG"
+TIMEOUT_MS = 10_000
+"""A frozen broker sends no reset. Clients leave it soon after Kafka has moved its partitions, which takes 9 s."""
+
+
+@dataclass(frozen=True)
+class KafkaConnection:
+    """Bootstrap servers and credentials. It is self-contained, so it can be pickled to a Spark executor."""
+
+    bootstrap: str
+    """`host:port,host:port`."""
+    config_file: Path | None = None
+    """The client properties it was loaded from; child processes get this path, never the secrets."""
+    tls: Tls | None = field(default=None, repr=False)
+    login: PasswordLogin | OAuthLogin | None = field(default=None, repr=False)
+    compression: str | None = None
+    """The producers' `compression.type`."""
+    timeout_ms: int = TIMEOUT_MS
+    """How long a broker may take to answer one request."""
+    ignored: tuple[str, ...] = ()
+    """Properties of the file that have no effect."""
+
+    @classmethod
+    def load(cls, bootstrap: str | None, config_file: str | Path | None = None) -> KafkaConnection:
+        """Read a client.properties file in Java or librdkafka spelling.
+
+        Args:
+            bootstrap: Overrides the file's `bootstrap.servers`.
+            config_file: Defaults to `SLUICEMQ_KAFKA_CONFIG`. With neither, the connection is plaintext.
+
+        Raises:
+            KafkaConfigError: The file cannot be used, or there are no bootstrap servers.
+        """
+        connection = cls("")
+        if named := config_file or os.environ.get(CONFIG_VARIABLE):
+            path = Path(named).expanduser().absolute()
+            connection = cls(config_file=path, **read_client_file(path))
+        # Both client families accept `SASL_SSL://host:port`; kafka-python does not.
+        servers = [
+            server.strip().rpartition("://")[2] for server in (bootstrap or connection.bootstrap).split(",")
+        ]
+        if not any(servers):
+            raise KafkaConfigError(
+                "No Kafka bootstrap servers: pass --kafka HOST:PORT, or set bootstrap.servers in --kafka-config."
+            )
+        return replace(connection, bootstrap=",".join(filter(None, servers)))
+
+    @property
+    def protocol(self) -> str:
+        """Kafka's `security.protocol`."""
+        return ("SASL_" if self.login else "") + ("SSL" if self.tls else "PLAINTEXT")
+
+    def __str__(self) -> str:
+        return self.bootstrap
+
+
+Kafka = KafkaConnection | str
+"""A connection, or bootstrap servers to be used with the file in `SLUICEMQ_KAFKA_CONFIG`, if that is set."""
+
+
+def resolve(kafka: Kafka) -> KafkaConnection:
+    """The connection that `kafka` stands for."""
+    return KafkaConnection.load(kafka) if isinstance(kafka, str) else kafka

@@ -1,0 +1,77 @@
+"""Other Sparks, a Spark Connect server, and packages that conflict with the tests' own."""
+
+from __future__ import annotations
+
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+import pyspark
+
+from admin.stack.jars import home
+
+CONNECT_VARIABLE = "TEST_SPARK_CONNECT"
+SETTINGS = {
+    "spark.master": "local[2]",
+    "spark.driver.bindAddress": "127.0.0.1",
+    "spark.driver.host": "127.0.0.1",
+    "spark.ui.enabled": "false",
+    "spark.ui.showConsoleProgress": "false",
+}
+
+
+def installed(requirement, *options):
+    """A folder for Python's path with a pinned package. It is installed once, into the download cache."""
+    folder = home() / "test-packages" / requirement
+    if not folder.is_dir():
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=folder.parent) as temporary:
+            target = Path(temporary, "new")
+            pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target", target]
+            subprocess.run([*pip, *options, requirement], check=True)
+            if not folder.is_dir():
+                target.rename(folder)
+    return folder
+
+
+@contextmanager
+def connect_server(folder):
+    """Run the Connect server of the imported PySpark, and yield its URL."""
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    spark_home = Path(pyspark.__file__).parent
+    settings = SETTINGS | {
+        "spark.connect.grpc.binding.address": "127.0.0.1",
+        "spark.connect.grpc.binding.port": port,
+        "spark.local.dir": folder,
+    }
+    command = [
+        spark_home / "bin" / "spark-submit",
+        *(f"--conf={name}={value}" for name, value in settings.items()),
+    ]
+    if pyspark.__version__.startswith("3."):
+        command += ["--packages", f"org.apache.spark:spark-connect_2.12:{pyspark.__version__}"]
+    command += ["--class", "org.apache.spark.sql.connect.service.SparkConnectServer", "spark-internal"]
+    environment = os.environ | {"SPARK_HOME": str(spark_home), "PYSPARK_PYTHON": sys.executable}
+    log = folder / "connect.log"
+    with (
+        log.open("w") as output,
+        subprocess.Popen(command, env=environment, cwd=folder, stdout=output, stderr=output) as server,
+    ):
+        try:
+            while not _listens(port):
+                assert server.poll() is None, log.read_text()
+                time.sleep(0.1)
+            yield f"sc://127.0.0.1:{port}"
+        finally:
+            server.kill()
+
+
+def _listens(port):
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0
