@@ -11,7 +11,7 @@ JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check audit format test test-system test-long docs conformance screenshots demo bench chaos up cluster notebooks clean
+.PHONY: help venv check audit format test test-system test-long docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -51,6 +51,10 @@ conformance: $(INSTALLED) ## Write docs/conformance.md: each MQTT requirement an
 
 screenshots: $(INSTALLED) $(JARS) ## Retake the screenshots in docs/console, on a real stack
 	$(BIN)/python -m tools.screenshots docs/console
+
+spark-wheel: $(BIN)/python ## Build the small wheel for Spark jobs into dist/
+	rm -rf tools/spark-wheel/build
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --wheel-dir dist tools/spark-wheel/
 
 demo: $(INSTALLED)-demo ## Replay a real data set through two gateways and check every delivery
 	@$(BIN)/sluicemq demo

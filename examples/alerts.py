@@ -7,6 +7,7 @@ Out:  alerts/DEVICE         {"minute": "2026-12-01T10:00:00.000Z", "celsius": 31
 """
 
 import sys
+from datetime import timedelta
 
 from pyspark.sql import functions as F
 
@@ -21,6 +22,7 @@ readings = mqtt.read_stream(
     kafka=kafka,
     schema="time timestamp, celsius double",
     event_time="data.time",
+    max_ahead=timedelta(seconds=10),  # as the watermark's delay, so a fast clock makes no other reading late
 )
 averages = (
     readings.withWatermark("event_time", "10 seconds")
@@ -31,6 +33,9 @@ alerts = averages.where("celsius > 30").select(
     F.concat(F.lit("alerts/"), "device").alias("topic"),
     F.struct(F.col("window.start").alias("minute"), "celsius").alias("payload"),
 )
-query = mqtt.write_stream(alerts, kafka=kafka, checkpoint=checkpoint, qos=1, retain=True)
+# In order, so that the latest minute stays retained after a backlog too.
+query = mqtt.write_stream(
+    alerts, kafka=kafka, checkpoint=checkpoint, qos=1, retain=True, order_by="payload.minute"
+)
 print("Watching sensors/+/temp", flush=True)
 query.awaitTermination()

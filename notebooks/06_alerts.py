@@ -63,7 +63,7 @@ len(await asyncio.gather(*acknowledgements))
 # ## Read them
 #
 # `+device` is a wildcard that becomes a column. The schema parses the payloads into `data`; those that do not fit are
-# flagged as `malformed`.
+# flagged in `errors`.
 
 # %%
 source = {
@@ -73,8 +73,8 @@ source = {
     "start": began,
 }
 readings = mqtt.read(spark, **source, **cluster).cache()
-readings.select("device", "event_time", "data.celsius").where("NOT malformed").show(4)
-readings.where("malformed").select("topic", F.col("payload").cast("string")).show()
+readings.where("size(errors) = 0").select("device", "event_time", "data.celsius").show(4)
+readings.where("size(errors) > 0").select(F.col("payload").cast("string"), "errors").show(truncate=False)
 
 # %% [markdown]
 # ## Average per device and minute
@@ -112,7 +112,7 @@ alerts = hot.select(
     F.concat(F.lit("alerts/"), "device").alias("topic"),
     F.struct(F.col("window.start").alias("minute"), "celsius").alias("payload"),
 )
-query = mqtt.write_stream(alerts, qos=1, **cluster)
+query = mqtt.write_stream(alerts, qos=1, order_by="payload.minute", **cluster)
 
 # %% [markdown]
 # ## Receive them

@@ -267,6 +267,7 @@ class _Running:
                 self.gave_up = str(error) if isinstance(error, SinkError) else _BAD_URL
                 self.supervisor.progress.fail(self.gave_up)
             else:
+                self._print_total()
                 return True
             if all(one.gave_up for one in all_sinks):
                 _stop(all_sinks)
@@ -275,6 +276,14 @@ class _Running:
                 return False
             if self.supervisor.stops_within(self.retry_seconds):
                 return True
+
+    def _print_total(self) -> None:
+        source = self.sink.source
+        if source and not source.is_continuous and not self.supervisor.stops_within(0):
+            records = self.supervisor.progress.total.records
+            _print_line(
+                sys.stdout, f"The sink {self.sink.name} has caught up after reading {records:,} records."
+            )
 
     def _started(self) -> None:
         if self._reporter:

@@ -27,6 +27,7 @@ from bench.benches.latency_large import measure_latency_large
 from bench.benches.observing import measure_observing
 from bench.benches.offline import measure_offline
 from bench.benches.overload import measure_overload
+from bench.benches.payloads import measure_payloads
 from bench.benches.persistent import measure_persistent
 from bench.benches.reconnect import measure_reconnect
 from bench.benches.remote_edge import measure_remote_edge
@@ -76,6 +77,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "router": measure_router,
     "router-failover": measure_router_failover,
     "source": measure_source,
+    "payloads": measure_payloads,
     "spool": measure_spool,
     "router-failover-large": measure_router_failover_large,
     "triggers": measure_triggers,

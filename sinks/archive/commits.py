@@ -18,10 +18,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from sinks.archive.folder import AlreadyExistsError, Folder
-from sluicemq.formats.archive import PARQUET_DETAILS, PARQUET_LOG
+from sluicemq.formats.archive import PARQUET_DETAILS
 
 STAGING = "_staging"
 """The directory for uncommitted files; readers ignore it."""
+_LOG = "_spark_metadata"
 _VERSION = "v1"
 KEPT_COMMITS = 10
 """A commit must survive between a reader's listing and its read. Spark needs the last two."""
@@ -152,7 +153,7 @@ class Commits:
         return deleted
 
     def _numbers(self) -> list[int]:
-        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(PARQUET_LOG))
+        names = (found.path.rpartition("/")[2].partition(".") for found in self._folder.list(_LOG))
         return sorted(int(number) for number, _, kind in names if kind == "compact" and number.isdecimal())
 
     def _encode(self, snapshot: Snapshot, details_path: str) -> str:
@@ -190,7 +191,7 @@ class Commits:
 
 
 def _commit_path(number: int) -> str:
-    return f"{PARQUET_LOG}/{number}.compact"
+    return f"{_LOG}/{number}.compact"
 
 
 def _number_of(details_path: str) -> int | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Mapping
 from functools import cached_property
 
@@ -17,7 +18,6 @@ from sluicemq.formats.archive import (
     DELTA_PACKAGE,
     DELTA_POSITIONS,
     PARQUET_DETAILS,
-    PARQUET_LOG,
     PLAIN_COLUMNS,
     ArchiveFormat,
 )
@@ -59,21 +59,21 @@ class Archive:
             raise ArchiveError(f"{self._path} has no archive: give the folder of `sluicemq submit archive`")
         return found
 
-    @cached_property
-    def _commits(self) -> list[str]:
-        """The files of either format's log, listed by Spark because a Connect client cannot reach them."""
-        reader = self._spark.read.format("binaryFile")
+    def _files(self, pattern: str) -> DataFrame | None:
+        """The files that match a glob, read by Spark because a Connect client cannot reach them."""
+        reader = self._spark.read.format("binaryFile").option("ignoreMissingFiles", "true")
         try:
-            return reader.load(f"{self._path}/{{{DELTA_LOG},{PARQUET_LOG}}}").inputFiles()
+            files = reader.load(f"{self._path}/{pattern}")
+            return files if files.inputFiles() else None
         except AnalysisException as error:
             if "PATH_NOT_FOUND" in str(error):
-                return []
+                return None
             raise
 
-    @property
+    @cached_property
     def _format(self) -> ArchiveFormat:
         """Reading a Delta Lake table as Parquet would include files that its log excludes."""
-        if not any(f"/{DELTA_LOG}/" in file for file in self._commits):
+        if self._files(f"{DELTA_LOG}/{{{0:020}.json,*.checkpoint.*}}") is None:
             return ArchiveFormat.PARQUET
         if not has_source(self._spark, ArchiveFormat.DELTA):
             raise ArchiveError(
@@ -83,15 +83,29 @@ class Archive:
         return ArchiveFormat.DELTA
 
     def _parquet_positions(self) -> dict[int, int] | None:
-        names = (file.rpartition("/")[2].partition(".") for file in self._commits)
-        numbers = [int(number) for number, _, kind in names if kind == "compact" and number.isdecimal()]
-        if not numbers:
+        """Spark refuses to read the commit log as files, so this reads what a writer stores before each commit.
+
+        Such details may belong to an attempt that failed. Its intent then lists files that the archive lacks, or has
+        been withdrawn in favor of another attempt with the same number. Offsets that are too low do no harm.
+        """
+        files = self._files(f"{PARQUET_DETAILS}/*.{{json,intent}}")
+        if files is None:
             return None
-        commit = self._spark.read.text(f"{self._path}/{PARQUET_LOG}/{max(numbers)}.compact")
-        [[pointer]] = commit.where(F.get_json_object("value", "$.isDir") == "true").collect()
-        name = json.loads(pointer)["path"].rpartition("/")[2]
-        [[details]] = self._spark.read.text(f"{self._path}/{PARQUET_DETAILS}/{name}").collect()
-        return _by_partition(json.loads(details)["positions"])
+        stored = {
+            _name(row.path): json.loads(row.content) for row in files.select("path", "content").collect()
+        }
+        # With a schema, because there may be no data file to infer one from.
+        committed = set(map(_name, self._spark.read.schema("offset bigint").parquet(self._path).inputFiles()))
+        attempts: dict[int, list[dict[int, int]]] = defaultdict(list)
+        for name, details in stored.items():
+            if name.endswith(".json"):
+                intent, _, number = name.removesuffix(".json").rpartition("-")
+                if committed.issuperset(map(_name, stored.get(f"{intent}.intent", {}).get("added", ()))):
+                    attempts[int(number)].append(_by_partition(details["positions"]))
+        if not attempts:
+            return None
+        latest = attempts[max(attempts)]
+        return {partition: min(one.get(partition, 0) for one in latest) for partition in latest[0]}
 
 
 def delta_table(path: str) -> str:
@@ -107,6 +121,10 @@ def delta_positions(spark: SparkSession, path: str) -> dict[int, int] | None:
         if newest := with_offsets.orderBy("version", ascending=False).first():
             return _by_partition(json.loads(newest["userMetadata"])[DELTA_POSITIONS])
     return None
+
+
+def _name(path: str) -> str:
+    return path.rpartition("/")[2]
 
 
 def _by_partition(offsets: Mapping[str, int]) -> dict[int, int]:

@@ -39,8 +39,8 @@ DELTA_LOG = "_delta_log"
 """The folder that identifies a Delta table."""
 DELTA_POSITIONS = "sluicemq-positions"
 """The key of the Kafka offsets in the JSON of a Delta commit's `userMetadata`."""
-PARQUET_LOG, PARQUET_DETAILS = "_spark_metadata", "_archive"
-"""The folders with a Parquet archive's commits, and with their Kafka offsets (sinks.archive.commits)."""
+PARQUET_DETAILS = "_archive"
+"""The folder with the Kafka offsets of a Parquet archive's commits (sinks.archive.commits)."""
 
 RAW_COLUMNS = ("topic", "partition", "offset", "timestamp", "timestampType", "key", "value", "headers")
 """As Spark's Kafka source names them."""

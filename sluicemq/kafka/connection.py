@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from sluicemq.kafka.errors import KafkaConfigError
-from sluicemq.kafka.properties.client_file import read_client_file
 from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
 
 CONFIG_VARIABLE = "SLUICEMQ_KAFKA_CONFIG"
@@ -46,7 +46,7 @@ class KafkaConnection:
         connection = cls("")
         if named := config_file or os.environ.get(CONFIG_VARIABLE):
             path = Path(named).expanduser().absolute()
-            connection = cls(config_file=path, **read_client_file(path))
+            connection = cls(config_file=path, **_read_file(path))
         # Both client families accept `SASL_SSL://host:port`; kafka-python does not.
         servers = [
             server.strip().rpartition("://")[2] for server in (bootstrap or connection.bootstrap).split(",")
@@ -64,6 +64,17 @@ class KafkaConnection:
 
     def __str__(self) -> str:
         return self.bootstrap
+
+
+def _read_file(path: Path) -> dict[str, Any]:
+    try:  # The wheel for Spark jobs has the libraries that read the file only as an extra.
+        from sluicemq.kafka.properties.client_file import read_client_file
+
+        return read_client_file(path)
+    except ModuleNotFoundError as error:
+        raise KafkaConfigError(
+            f"Reading {path} needs {error.name}: pip install 'sluicemq-spark[kafka-config]'."
+        ) from None
 
 
 Kafka = KafkaConnection | str

@@ -15,6 +15,7 @@ import pyspark
 
 from admin.stack.jars import home
 
+OLDEST = "3.5.7"
 CONNECT_VARIABLE = "TEST_SPARK_CONNECT"
 SETTINGS = {
     "spark.master": "local[2]",

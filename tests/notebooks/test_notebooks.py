@@ -23,7 +23,7 @@ SHOWN = {
     "05_latency_and_throughput": "'lost': 0",
     "06_alerts": "alerts/san-francisco",
 }
-"""Text that appears in a notebook's output only if it succeeded."""
+"""Text that appears in a notebook's output only if it succeeded. Notebook 7 has its own test file."""
 TIMEOUT = 240
 """Seconds for one cell on a busy machine."""
 
@@ -50,7 +50,7 @@ def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list
     return [output for cell in notebook.cells for output in cell.get("outputs", [])]
 
 
-@pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem not in ON_A_STACK], ids=by_name)
+@pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem in SHOWN.keys() - ON_A_STACK], ids=by_name)
 def test_notebook_runs_standalone(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv(STACK_VARIABLE, raising=False)
     assert SHOWN[path.stem] in str(execute(path, monkeypatch, tmp_path)).replace("\\'", "'")

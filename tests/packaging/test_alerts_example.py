@@ -42,6 +42,8 @@ async def check_alerts(gateway):
     await subscriber.subscribe("alerts/#", qos=1)
     await sensor.publish("sensors/a/temp", "not JSON")
     await sensor.publish("sensors/a/humidity", json.dumps({"time": START.isoformat(), "celsius": 999}))
+    for time, celsius in ((4_000_000_000_000, "999"), (round(START.timestamp() * 1000), "NaN")):
+        await sensor.publish("sensors/odd/temp", f'{{"time":{time},"celsius":{celsius}}}')
     # The last reading only moves the watermark past the others.
     for device, time, celsius in [*readings(), ("a", START + timedelta(hours=1), 0)]:
         await sensor.publish(
@@ -58,6 +60,7 @@ async def check_alerts(gateway):
     late = await Peer.connect(gateway)
     await late.subscribe("alerts/#", qos=1)
     last = {message.topic: message.payload for message in messages}
+    assert all(json.loads(last[topic])["minute"] >= one["minute"] for topic, one in alerts)
     assert {message.topic: message.payload for message in await late.take(len(last))} == last
     assert not subscriber.inbox
     for peer in (subscriber, sensor, late):

@@ -14,6 +14,8 @@ REQUIRED = {
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
     "a slow Kafka": "tests/slow_kafka/",
+    "Spark 3.5": "tests/library/test_platforms.py::test_the_library_works_on[3.5.7-classic]",
+    "Spark Connect": "tests/library/test_platforms.py::test_the_library_works_on[4.2-connect]",
     "the upgrade": "tests/upgrade/test_upgrade.py",
     "the wheel": "tests/packaging/test_wheel_install.py::test_a_message_reaches_every_store",
 }

@@ -25,8 +25,8 @@ def test_the_package_needs_no_pyspark(tmp_path):
 @pytest.mark.parametrize(
     ("file", "arguments"),
     [
-        ("routing.py", ["-c", "import sluicemq.spark"]),
-        ("contracts/__init__.py", ["-c", "import sluicemq.spark"]),
+        ("routing.py", ["-c", "from sluicemq.spark import routes"]),
+        ("contracts/__init__.py", ["-c", "from sluicemq.spark import routes"]),
         ("admin.py", ["-m", "sluicemq", "--version"]),
     ],
 )
@@ -37,6 +37,14 @@ def test_a_shadowing_module_is_named_and_not_run(tmp_path, file, arguments):
     done = python(tmp_path, *arguments)
     assert (done.returncode, done.stdout) == (1, "")
     assert f"{own} shadows SluiceMQ's package" in done.stderr
+
+
+def test_reading_and_writing_need_no_package_that_a_user_may_shadow(tmp_path):
+    (tmp_path / "contracts.py").write_text("OWN = 'own'")
+    done = python(
+        tmp_path, "-c", "from sluicemq.spark import read, write; import contracts; print(contracts.OWN)"
+    )
+    assert done.stdout == "own\n", done.stderr
 
 
 def test_the_command_runs_as_a_module(tmp_path):

@@ -59,7 +59,7 @@ class Converter:
             return self._container(self.scope.bind(f"coalesce({repaired}, {text})"), parts, kind, WHOLE)
         trimmed = self.scope.bind(trimmed)
         quoted = f"IF(startswith({trimmed}, {literal(chr(34))}), {trimmed}, NULL)"
-        return self.value(f"coalesce({self._parse(quoted, T.StringType())}, {trimmed})", kind, WHOLE)
+        return self.value(f"coalesce({self._parse(quoted, 'string')}, {trimmed})", kind, WHOLE)
 
     def value(self, text: str, kind: T.DataType, path: str) -> Converted:
         """Convert one value."""
@@ -73,13 +73,13 @@ class Converter:
             value, f"IF({rejected}, {error(path, literal(reason))}, {NO_ERRORS})" if reason else NO_ERRORS
         )
 
-    def _parse(self, text: str, kind: T.DataType) -> str:
+    def _parse(self, text: str, parts: str) -> str:
         """Null unless the text is exactly one value. Without the envelope, Spark ignores whatever follows the first."""
-        envelope = T.StructType().add("v", T.ArrayType(kind)).add("end", "boolean").add("bad", "string")
+        envelope = f"v array<{parts}>, end boolean, bad string"
         before, after = literal('{"v":['), literal('],"end":true}')
         options = "map('columnNameOfCorruptRecord', 'bad')"
         parsed = self.scope.bind(
-            f"from_json(concat({before}, {text}, {after}), {literal(envelope.json())}, {options})"
+            f"from_json(concat({before}, {text}, {after}), {literal(envelope)}, {options})"
         )
         is_whole = f"{parsed}.bad IS NULL AND {parsed}.end AND size({parsed}.v) = 1"
         return self.scope.bind(f"IF({is_whole}, get({parsed}.v, 0), NULL)")
@@ -103,13 +103,13 @@ class Converter:
         bind = self.scope.bind
         wire = [_wire(field.dataType) for field in kind.fields]
         # By position, because Spark's own lookup by name ignores letter case.
-        numbered = ",".join(f"f{number}:{one.simpleString()}" for number, one in enumerate(wire))
+        numbered = ",".join(f"f{number}:{one}" for number, one in enumerate(wire))
         found = bind(f"CAST({parts} AS struct<{numbered}>)")
         exact = [f"{found}.f{number}" for number in range(len(wire))]
         # Only an object that lacks a field is parsed again, to find that in another letter case.
         is_incomplete = f"{parts} IS NOT NULL AND ({' IS NULL OR '.join(exact)} IS NULL)"
         entries = {
-            one: bind(f"IF({is_incomplete}, from_json({text}, 'map<string,{one.simpleString()}>'), NULL)")
+            one: bind(f"IF({is_incomplete}, from_json({text}, 'map<string,{one}>'), NULL)")
             for one in dict.fromkeys(wire)
         }
         keys = bind(f"transform(map_keys({entries[wire[0]]}), key -> lower(key))")
@@ -155,24 +155,25 @@ def _is_variant(kind: T.DataType) -> bool:
     return kind.typeName() == "variant"
 
 
-def _wire(kind: T.DataType) -> T.DataType:
+def _wire(kind: T.DataType) -> str:
     """The type as which the parser reads a part. As a string, it gives the JSON of any value but a string."""
-    return kind if _is_variant(kind) else T.StringType()
+    return "variant" if _is_variant(kind) else "string"
 
 
-def _parts(kind: T.DataType) -> T.DataType:
+def _parts(kind: T.DataType) -> str:
     """The type as which the parser reads a container."""
     if isinstance(kind, T.StructType):
         if not kind.fields:
             raise ValueError("the schema has no fields: write one like 'celsius double, unit string'")
-        return T.StructType([T.StructField(field.name, _wire(field.dataType)) for field in kind.fields])
+        fields = (f"`{field.name.replace('`', '``')}`:{_wire(field.dataType)}" for field in kind.fields)
+        return f"struct<{','.join(fields)}>"
     if isinstance(kind, T.ArrayType):
-        return T.ArrayType(_wire(kind.elementType))
+        return f"array<{_wire(kind.elementType)}>"
     if isinstance(kind, T.MapType):
         if not isinstance(kind.keyType, T.StringType):
             raise ValueError(f"the schema has {kind.simpleString()}, but JSON's keys are strings")
-        return T.MapType(T.StringType(), _wire(kind.valueType))
-    return kind
+        return f"map<string,{_wire(kind.valueType)}>"
+    return _wire(kind)
 
 
 def _quote(text: str, tokens: str) -> str:

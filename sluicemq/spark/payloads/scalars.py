@@ -14,7 +14,10 @@ _WITHOUT_ZONE = literal(rf"\A{DATE_PATTERN}(?:[T ][0-9:.]++)?\z")
 _WITHOUT_SECONDS = literal(rf"\A({DATE_PATTERN}[T ][0-9]{{2}}:[0-9]{{2}})(?=[Z+-])")
 _EPOCH_UNITS = ((-1e10, 1e10, "1000000"), (3e11, 1e13, "1000"), (3e14, 1e16, "1"), (3e17, 1e19, "0.001"))
 """The range of Unix times that have each unit, and its microseconds. All end in 2286; the last three begin in 1979."""
-_LARGEST: dict[T.DataType, str] = {T.DoubleType(): "1.7976931348623157E308D", T.FloatType(): "3.4028235E38F"}
+_LARGEST: dict[T.DataType, str] = {
+    T.DoubleType(): "1.7976931348623157E308D",
+    T.FloatType(): "3.4028234663852886E38D",
+}
 _LARGEST_EXACT = 2**53
 
 

@@ -11,12 +11,13 @@ from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
 
+import sluicemq.spark as mqtt
 from contracts.kafka_topics import KafkaTopics
 from routing.replay.replay import Replay
 from sinks.archive.compaction import CompactionSettings
 from sinks.archive.delta import DeltaArchive
 from sinks.errors import PositionLostError
-from sluicemq.formats.archive import DELTA_SETTINGS
+from sluicemq.formats.archive import DELTA_SETTINGS, PLAIN_COLUMNS
 
 _VACUUM = "vacuum"
 
@@ -73,6 +74,16 @@ def vacuum_tasks(spark: SparkSession, place: str) -> int:
     return max(stage.numTasks for stage in stages if stage)
 
 
+def extend_version_1(spark: SparkSession, place: str) -> list[int]:
+    """Append to a table without the plain columns; returns the rows that `read` finds, and those that have them."""
+    records = spark.read.format("delta").load(place).limit(3).localCheckpoint()
+    old = DeltaArchive(spark, f"{place}-old", CompactionSettings())
+    old.append(records.drop(*PLAIN_COLUMNS), {}, {0: 1, 1: 1})
+    old.append(records, old.positions(), {0: 10**9, 1: 10**9})
+    table = spark.read.format("delta").load(f"{place}-old")
+    return [mqtt.read(spark, archive=f"{place}-old").count(), table.where("mqtt_topic IS NOT NULL").count()]
+
+
 def main(kafka: str, prefix: str, place: str) -> None:
     """Run the checks and print their results."""
     spark = SparkSession.builder.config(map=dict(DELTA_SETTINGS)).getOrCreate()
@@ -80,7 +91,10 @@ def main(kafka: str, prefix: str, place: str) -> None:
     seen = received(Replay(spark, kafka, KafkaTopics(prefix), archive=place))
     rows, told = write_twice(spark, place)
     tasks = vacuum_tasks(spark, place)
-    sys.stdout.write(json.dumps({"received": seen, "rows": rows, "told": told, "tasks": tasks}) + "\n")
+    topics = extend_version_1(spark, place)
+    sys.stdout.write(
+        json.dumps({"received": seen, "rows": rows, "told": told, "tasks": tasks, "topics": topics}) + "\n"
+    )
     spark.stop()
 
 

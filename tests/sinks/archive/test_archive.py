@@ -8,10 +8,13 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+import duckdb
 import pyarrow.dataset as ds  # type: ignore[import-untyped]
+import pyarrow.parquet as pq
 import pytest
 from pyspark.sql import DataFrame, SparkSession
 
+import sluicemq.spark as mqtt
 from contracts import publish_record
 from routing.pipeline import route
 from sinks.archive.commits import Commits
@@ -20,7 +23,7 @@ from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.job import Settings, supervised
 from sinks.errors import SinkFailedError
 from sinks.supervision import Supervisor
-from sluicemq.formats.archive import PARTITION_COLUMNS, RAW_COLUMNS
+from sluicemq.formats.archive import PARTITION_COLUMNS, PLAIN_COLUMNS, RAW_COLUMNS
 from sluicemq.formats.topics import Shape
 from tests.job_process import kill_jvm
 from tests.routing import rows as routing_rows
@@ -70,7 +73,7 @@ def test_each_message_is_archived_once_in_its_hour(
     archive_all(spark, publishes, place)  # there is nothing new
     found = spark.read.parquet(str(place))
     assert rows(found) == sorted(publishes.written)
-    assert found.columns == [*RAW_COLUMNS, *PARTITION_COLUMNS]
+    assert found.columns == [*RAW_COLUMNS, *PLAIN_COLUMNS, *PARTITION_COLUMNS]
     hours = {(str(row.date), row.hour) for row in found.select("date", "hour").distinct().collect()}
     first = time.gmtime(FIRST_MS / 1_000)
     assert (time.strftime("%Y-%m-%d", first), first.tm_hour) in hours
@@ -112,6 +115,35 @@ def test_compaction_does_not_affect_readers(
     commits.clean(grace_seconds=0)
     assert rows(spark.read.parquet(str(tmp_path))) == sorted(publishes.written)
     assert rows(ds.dataset(tmp_path, format="parquet", partitioning="hive")) == sorted(publishes.written)
+
+
+def test_files_of_version_1_are_read_beside_new_ones_until_compaction_converts_them(
+    spark: SparkSession, publishes: Publishes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def plain():
+        found = duckdb.read_parquet(f"{tmp_path}/date=*/*/*.parquet", union_by_name=True)
+        return sorted(
+            (int(value), *rest)
+            for value, *rest in found.project("value, mqtt_topic, client_id, qos").fetchall()
+        )
+
+    publishes.publish(10)
+    with monkeypatch.context() as patched:
+        patched.setattr("sinks.archive.records.PLAIN_COLUMNS", ())
+        archive_all(spark, publishes, tmp_path)
+    assert all(pq.read_schema(file).names == list(RAW_COLUMNS) for file in files(tmp_path))
+    publishes.publish(10)
+    archive_all(spark, publishes, tmp_path)
+    publishes.publish(10)
+    decoded = [(number, f"t/{number % 7}", "publisher", 1) for number in range(30)]
+    assert plain() == [(number, None, None, None) for number in range(10)] + decoded[10:20]
+    cluster = {"kafka": publishes.bootstrap, "topic_prefix": publishes.topics.prefix}
+    history = mqtt.read(spark, schema="int", archive=tmp_path, **cluster)
+    assert sorted(history.select("data", "topic", "client_id", "qos").collect()) == decoded
+    folder, commits = commits_of(spark, tmp_path)
+    compact_hours(spark, folder, commits, AT_ONCE)
+    commits.clean(grace_seconds=0)
+    assert plain() == decoded[:20]
 
 
 def test_an_unsettled_hour_is_not_compacted(

@@ -136,6 +136,7 @@ def check_in_spark(publishes: Publishes, place: Path, folder: Path) -> None:
     assert found["received"] == wanted
     assert (found["rows"], found["told"]) == (3, True)
     assert found["tasks"] <= 16
+    assert found["topics"] == [6, 3]
 
 
 def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) -> None:
@@ -143,5 +144,6 @@ def test_missing_delta_jars_are_reported(spark: SparkSession, tmp_path: Path) ->
     with pytest.raises(DeltaMissingError, match=r"add io\.delta:delta-spark"):
         supervised(spark, settings, lambda: None).run()
     (tmp_path / DELTA_LOG).mkdir()
-    with pytest.raises(ReplayError, match="is a Delta Lake table: start Spark with the package"):
+    (tmp_path / DELTA_LOG / f"{0:020}.json").write_text("{}")
+    with pytest.raises(ReplayError, match="is a Delta Lake table: start Spark with Delta's package"):
         Replay(spark, "k:1", archive=str(tmp_path)).messages(EARLIEST, LATEST)

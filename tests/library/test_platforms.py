@@ -1,0 +1,42 @@
+"""Runs this folder's other tests on other versions of Spark, and through Spark Connect."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.library.platforms import CONNECT_VARIABLE, OLDEST, installed
+
+pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(1_500)]
+
+
+@pytest.mark.parametrize(
+    ("version", "api"),
+    [
+        (OLDEST, "classic"),
+        ("4.2", "connect"),
+        pytest.param(OLDEST, "connect", marks=pytest.mark.long),
+        pytest.param("4.0.4", "classic", marks=pytest.mark.long),
+        pytest.param("4.1.4", "classic", marks=pytest.mark.long),
+    ],
+)
+def test_the_library_works_on(version, api, pytestconfig):
+    environment = os.environ | {CONNECT_VARIABLE: "1" if api == "connect" else ""}
+    if version != "4.2":
+        # Before 4.1, PySpark's stateful pandas functions fail with a recent pyarrow.
+        folders = (installed(f"pyspark=={version}"), installed("pyarrow==20.0.0"))
+        environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
+    # Older versions of PySpark use what Python and pandas have since deprecated.
+    options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore", "-m", "not system"]
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", *options, Path(__file__).parent],
+        cwd=pytestconfig.rootpath,
+        env=environment,
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 0, done.stdout[-20_000:] + done.stderr[-2_000:]

@@ -1,0 +1,86 @@
+"""The wheel for Spark jobs, on Spark 3.5, in a project that has its own `contracts` and `sinks`."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+import zipfile
+from email import message_from_bytes
+
+import pytest
+
+from admin.stack import wheel
+from contracts.kafka_topics import KafkaTopics
+from tests.library.messages import inbox
+from tests.library.platforms import OLDEST, SETTINGS, installed
+from tests.packaging.installation import Installation
+from tests.routing.broker import Broker
+
+JOB = """
+import json, sys
+import contracts, sinks
+import sluicemq, sluicemq.spark as mqtt
+
+settings, cluster = map(json.loads, sys.argv[1:])
+spark = mqtt.session(config=settings)
+readings = mqtt.read(spark, "in/+device", schema=contracts.SCHEMA, **cluster)
+mqtt.write(readings.selectExpr(f"'{sinks.PREFIX}' || device AS topic", "data.c AS payload"), **cluster)
+print(sluicemq.__version__, spark.version)
+for missing in (lambda: mqtt.routes, lambda: mqtt.read(spark, kafka_config="job.py")):
+    try:
+        missing()
+    except Exception as error:
+        print(error)
+"""
+
+
+@pytest.fixture(scope="module")
+def small_wheel(tmp_path_factory):
+    source = tmp_path_factory.mktemp("small") / "source"
+    wheel.copy_sources(source)
+    project = shutil.copytree(wheel.SOURCE / "tools" / "spark-wheel", source / "tools" / "spark-wheel")
+    build = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-build-isolation", "--no-index"]
+    subprocess.run([*build, "--wheel-dir", source.parent, project], check=True)
+    [built] = source.parent.glob("*.whl")
+    return built
+
+
+def test_it_has_one_package_and_no_dependency(small_wheel):
+    with zipfile.ZipFile(small_wheel) as packed:
+        tops = {name.partition("/")[0] for name in packed.namelist()}
+        [info] = tops - {"sluicemq"}
+        metadata = message_from_bytes(packed.read(f"{info}/METADATA"))
+    assert metadata["Version"] == wheel.settings()["metadata"]["version"]
+    assert all("extra ==" in one and "pyspark" not in one for one in metadata.get_all("Requires-Dist"))
+
+
+@pytest.mark.live
+@pytest.mark.timeout(600)
+def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, unique, tmp_path):
+    broker = Broker(kafka.bootstrap, KafkaTopics(unique("t")))
+    broker.create(*broker.topics.shared(publish_partitions=2))
+    broker.publish("in/a", b'{"C":"21.5"}')
+    broker.flush()
+    installation = Installation(tmp_path)
+    installation.install("--no-index", small_wheel)
+    (job := tmp_path / "job").mkdir()
+    for name, text in {"contracts": "SCHEMA = 'c double'", "sinks": "PREFIX = 'out/'"}.items():
+        (job / name).mkdir()
+        (job / name / "__init__.py").write_text(text)
+    (job / "job.py").write_text(JOB)
+    cluster = {"kafka": kafka.bootstrap, "topic_prefix": broker.topics.prefix}
+    done = subprocess.run(
+        [installation.bin / "python", "job.py", json.dumps(SETTINGS), json.dumps(cluster)],
+        cwd=job,
+        env=installation.environment | {"PYTHONPATH": str(installed(f"pyspark=={OLDEST}"))},
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 0, done.stderr
+    assert [(one.topic, one.payload) for one in inbox(broker)] == [("out/a", b"21.5")]
+    versions, routes, config = done.stdout.splitlines()[-3:]
+    assert versions == f"{wheel.settings()['metadata']['version']} {OLDEST}"
+    assert "routes is unavailable: it needs Spark 4.2" in routes
+    assert "pip install 'sluicemq-spark[kafka-config]'" in config
