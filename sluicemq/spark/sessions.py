@@ -20,7 +20,7 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
     """Get or create a session with Spark's Kafka connector, and where they work, `mqtt_messages` and `mqtt_routes`.
 
     It works in plain Python, in notebooks, under spark-submit and through Spark Connect. A missing connector is
-    downloaded once.
+    downloaded once, except that a Connect server must be started with it.
 
     Args:
         name: The application's name.
@@ -35,7 +35,8 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
         if str(context.master).startswith("local") and spark.conf.get(_SHUFFLE_PARTITIONS, None) is None:
             # With Spark's default of 200, each batch of a streaming aggregation takes many seconds on one machine.
             spark.conf.set(_SHUFFLE_PARTITIONS, str(context.defaultParallelism))
-    if not has_source(spark, "kafka"):
+    # A jar that a Connect client adds does not reach its streaming queries.
+    if server.is_classic(spark) and not has_source(spark, "kafka"):
         jars = [jar.absolute().as_uri() for jar in server.cached_connector()] if server.serves(spark) else []
         for jar in jars or [f"ivy://{_connector(spark)}?exclude={','.join(_IN_SPARK)}"]:
             spark.sql(f"ADD JAR '{jar}'")
@@ -47,10 +48,11 @@ def session(name: str | None = None, config: Mapping[str, str] | None = None) ->
 def require_connector(spark: SparkSession) -> None:
     """Raise `RuntimeError` if the session lacks the Kafka connector."""
     if not has_source(spark, "kafka"):
-        raise RuntimeError(
-            "This Spark session has no Kafka connector: create it with sluicemq.spark.session(), or pass "
-            f"--packages {_connector(spark)} to spark-submit."
-        )
+        packages = f"--packages {_connector(spark)}"
+        remedy = f"create it with sluicemq.spark.session(), or pass {packages} to spark-submit"
+        if not server.is_classic(spark):
+            remedy = f"start the Connect server with {packages}"
+        raise RuntimeError(f"This Spark session has no Kafka connector: {remedy}.")
 
 
 def _connector(spark: SparkSession) -> str:

@@ -16,7 +16,7 @@ from tests.routing.broker import Broker
 
 @pytest.fixture(scope="session")
 def spark(tmp_path_factory):
-    """A session in UTC. On another platform it starts without the connector, which `session` adds."""
+    """A session in UTC. On another version it starts without the connector, which `session` adds."""
     folder = tmp_path_factory.mktemp("spark")
     with ExitStack() as stack:
         if os.environ.get(CONNECT_VARIABLE):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pyspark
 
-from admin.stack.jars import home
+from admin.stack.jars import connector_jars, home
 
 OLDEST = "3.5.7"
 CONNECT_VARIABLE = "TEST_SPARK_CONNECT"
@@ -56,9 +56,19 @@ def connect_server(folder):
         *(f"--conf={name}={value}" for name, value in settings.items()),
     ]
     if pyspark.__version__.startswith("3."):
-        command += ["--packages", f"org.apache.spark:spark-connect_2.12:{pyspark.__version__}"]
+        names = ("spark-connect", "spark-sql-kafka-0-10")
+        command += [
+            "--packages",
+            ",".join(f"org.apache.spark:{name}_2.12:{pyspark.__version__}" for name in names),
+        ]
+    else:
+        command += ["--driver-class-path", os.pathsep.join(map(str, connector_jars()))]
     command += ["--class", "org.apache.spark.sql.connect.service.SparkConnectServer", "spark-internal"]
-    environment = os.environ | {"SPARK_HOME": str(spark_home), "PYSPARK_PYTHON": sys.executable}
+    environment = os.environ | {
+        "SPARK_HOME": str(spark_home),
+        "PYSPARK_PYTHON": sys.executable,
+        "SPARK_LOCAL_IP": "127.0.0.1",
+    }
     log = folder / "connect.log"
     with (
         log.open("w") as output,

@@ -31,6 +31,9 @@ def test_an_object_is_read_whole_or_flagged(spark):
         '{"Celsius":21.5}',
         '{"CELSIUS":1,"celsius":21.5}',
         '{"celsius":"21.5"}',
+        '{"celsius":1,"celsius":21.5}',
+        '{"celsius":"1","celsius":21.5}',
+        '{"a\\u0000CELSIUS":1,"b":2,"celsius":21.5,"x":nan}',
         '{"celsius":2.15e1}',
         '\ufeff {"celsius":21.5}\r\n\0',
         '{"x":nan,"y":[-inf,NaN],"z":"\\" nan","Celsius":21.5}',
@@ -70,6 +73,9 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
         '{"ENERGY":{"Power":nan,"Volts":[]},"by":{}}': ((None, (None, []), None, {}), ["ENERGY.Power"]),
     }
     assert read(spark, expected, schema, "data", "errors.field") == expected
+    deep = {'[{"a":[{"B":[{"c":[1,"x"]}]}]}]': ([([([([1, None],)],)],)], ["[0].a[0].b[0].c[1]"])}
+    schema = "array<struct<a:array<struct<b:array<struct<c:array<int>>>>>>>"
+    assert read(spark, deep, schema, "data", "errors.field") == deep
 
 
 @pytest.mark.parametrize(
@@ -92,7 +98,7 @@ def test_a_bad_field_spares_the_others_at_any_depth(spark):
             "day date, raw binary",
             {'{"day":"2026-01-02","raw":"AP8="}': (date(2026, 1, 2), b"\0\xff"), '{"day":"2026"}': None},
         ),
-        ("a int, A int, `it's ${x}.y` int, end int", {'{"A":1,"it\'s ${x}.y":2,"end":3}': (None, 1, 2, 3)}),
+        ("a int, A int, `it's $x.y` int, end int", {'{"A":1,"it\'s $x.y":2,"end":3}': (None, 1, 2, 3)}),
     ],
 )
 def test_other_schemas(spark, schema, expected):

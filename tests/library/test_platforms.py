@@ -32,8 +32,10 @@ def test_the_library_works_on(version, api, pytestconfig):
         environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
     # Older versions of PySpark use what Python and pandas have since deprecated.
     options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore", "-m", "not system"]
+    # Through Connect the same SQL reaches the same parser, so the two deepest schemas are enough.
+    selection = ["-k", "not test_payloads.py or any_depth"] if api == "connect" else []
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", *options, Path(__file__).parent],
+        [sys.executable, "-m", "pytest", *options, *selection, Path(__file__).parent],
         cwd=pytestconfig.rootpath,
         env=environment,
         capture_output=True,

@@ -22,6 +22,7 @@ NOT_FINITE = r"(?i:[+-]?(?:nan|infinity|inf|ovf))\b"
 _LONG_FRACTION = (
     r"-?(?=[0-9.]{17})[0-9]++\.[0-9]++(?:[eE][+-]?[0-9]++)?"  # the parser would round it to a double
 )
+_PARSED_EXACTLY = (T.DoubleType, T.LongType, T.IntegerType, T.BooleanType)
 _CONTAINERS = (T.StructType, T.ArrayType, T.MapType)
 
 
@@ -52,11 +53,7 @@ class Converter:
         if isinstance(kind, _CONTAINERS) or _is_variant(kind):
             if tokens != NOT_FINITE:
                 return self.value(_quote(trimmed, tokens), kind, WHOLE)
-            # Most payloads are valid JSON, and need no repair.
-            first = self._parse(text, _parts(kind))
-            repaired = self.scope.bind(f"IF({first} IS NULL, {_quote(trimmed, tokens)}, NULL)")
-            parts = self.scope.bind(f"coalesce({first}, {self._parse(repaired, _parts(kind))})")
-            return self._container(self.scope.bind(f"coalesce({repaired}, {text})"), parts, kind, WHOLE)
+            return self._container(text, _quote(trimmed, tokens), kind, WHOLE)
         trimmed = self.scope.bind(trimmed)
         quoted = f"IF(startswith({trimmed}, {literal(chr(34))}), {trimmed}, NULL)"
         return self.value(f"coalesce({self._parse(quoted, 'string')}, {trimmed})", kind, WHOLE)
@@ -65,7 +62,7 @@ class Converter:
         """Convert one value."""
         text = self.scope.bind(text)
         if isinstance(kind, _CONTAINERS):
-            return self._container(text, self._parse(text, _parts(kind)), kind, path)
+            return self._container(text, None, kind, path)
         value, reason = convert_scalar(self.scope, text, kind, self.zone)
         value = self.scope.bind(value)
         rejected = f"{text} IS NOT NULL AND {value} IS NULL"
@@ -73,78 +70,106 @@ class Converter:
             value, f"IF({rejected}, {error(path, literal(reason))}, {NO_ERRORS})" if reason else NO_ERRORS
         )
 
-    def _parse(self, text: str, parts: str) -> str:
+    def _parse(self, text: str, parts: str, condition: str = "true") -> str:
         """Null unless the text is exactly one value. Without the envelope, Spark ignores whatever follows the first."""
         envelope = f"v array<{parts}>, end boolean, bad string"
         before, after = literal('{"v":['), literal('],"end":true}')
         options = "map('columnNameOfCorruptRecord', 'bad')"
         parsed = self.scope.bind(
-            f"from_json(concat({before}, {text}, {after}), {literal(envelope)}, {options})"
+            f"IF({condition}, from_json(concat({before}, {text}, {after}), {literal(envelope)}, {options}), NULL)"
         )
         is_whole = f"{parsed}.bad IS NULL AND {parsed}.end AND size({parsed}.v) = 1"
-        return self.scope.bind(f"IF({is_whole}, get({parsed}.v, 0), NULL)")
+        return f"IF({is_whole}, get({parsed}.v, 0), NULL)"
 
-    def _container(self, text: str, parts: str, kind: T.DataType, path: str) -> Converted:
+    def _container(self, text: str, repaired: str | None, kind: T.DataType, path: str) -> Converted:
+        """`repaired` is evaluated only if `text` is not valid JSON."""
+        parts = self._parse(text, _parts(kind))
         if isinstance(kind, T.StructType):
-            value, errors = self._struct(text, parts, kind, path)
-        elif isinstance(kind, T.ArrayType):
-            value, errors = self._array(parts, kind, path)
-        elif isinstance(kind, T.MapType):
-            value, errors = self._map(parts, kind, path)
+            parts, (value, errors) = self._struct(text, repaired, parts, kind, path)
         else:
+            if repaired is not None:
+                again = self._parse(repaired, _parts(kind), f"{parts} IS NULL")
+                parts = f"coalesce({parts}, {again})"
+            parts = self.scope.bind(parts)
             value, errors = parts, NO_ERRORS
+            if isinstance(kind, T.ArrayType):
+                value, errors = self._array(parts, kind, path)
+            elif isinstance(kind, T.MapType):
+                value, errors = self._map(parts, kind, path)
         shape = "value" if _is_variant(kind) else "array" if isinstance(kind, T.ArrayType) else "object"
         unreadable = error(path, literal(f"not exactly one JSON {shape}"))
         errors = f"IF({parts} IS NOT NULL, {errors}, IF({text} IS NULL, {NO_ERRORS}, {unreadable}))"
         return Converted(self.scope.bind(value), self.scope.bind(errors))
 
-    def _struct(self, text: str, parts: str, kind: T.StructType, path: str) -> Converted:
-        """The value is null if no field is known, or if all that are present are rejected."""
+    def _struct(
+        self, text: str, repaired: str | None, parts: str, kind: T.StructType, path: str
+    ) -> tuple[str, Converted]:
+        """An expression that is null if the text is no object, and the result.
+
+        The value is null if no field is known, or if all that are present are rejected.
+        """
         bind = self.scope.bind
-        wire = [_wire(field.dataType) for field in kind.fields]
         # By position, because Spark's own lookup by name ignores letter case.
-        numbered = ",".join(f"f{number}:{one}" for number, one in enumerate(wire))
+        numbered = ",".join(
+            f"f{number}:{_first_type(field.dataType)}" for number, field in enumerate(kind.fields)
+        )
         found = bind(f"CAST({parts} AS struct<{numbered}>)")
-        exact = [f"{found}.f{number}" for number in range(len(wire))]
-        # Only an object that lacks a field is parsed again, to find that in another letter case.
-        is_incomplete = f"{parts} IS NOT NULL AND ({' IS NULL OR '.join(exact)} IS NULL)"
-        entries = {
-            one: bind(f"IF({is_incomplete}, from_json({text}, 'map<string,{one}>'), NULL)")
-            for one in dict.fromkeys(wire)
-        }
-        keys = bind(f"transform(map_keys({entries[wire[0]]}), key -> lower(key))")
+        firsts = [_finite(f"{found}.f{number}", field.dataType) for number, field in enumerate(kind.fields)]
+        # Only an object that lacks a field, has one of another type or needs repair is parsed again, as a map of texts.
+        is_incomplete = f"array_contains(array({', '.join(f'{first} IS NULL' for first in firsts)}), true)"
+        again = text if repaired is None else f"IF({found} IS NULL, {repaired}, {text})"
+        wires = dict.fromkeys(_wire(field.dataType) for field in kind.fields)
+        maps = {wire: bind(self._parse(again, f"map<string,{wire}>", is_incomplete)) for wire in wires}
+        # Reversed, so that the last of a repeated key is found, as by the first parse.
+        texts = {wire: bind(f"reverse(map_values({entries}))") for wire, entries in maps.items()}
+        exact_keys = bind(f"reverse(map_keys({next(iter(maps.values()))}))")
+        keys = bind(_lower_case(exact_keys))
+        parts = f"IF({found} IS NULL AND {keys} IS NULL, NULL, true)"
         names = [field.name.lower() for field in kind.fields]
         fields = []
-        for field, name, one, part in zip(kind.fields, names, wire, exact, strict=True):
+        for field, name, first in zip(kind.fields, names, firsts, strict=True):
+            place = f"array_position({exact_keys}, {literal(field.name)})"
             if names.count(name) == 1:
-                place = f"CAST(array_position({keys}, {literal(name)}) AS int) - 1"
-                part = f"coalesce({part}, get(map_values({entries[one]}), {place}))"
-            fields.append(self.value(part, field.dataType, _child(path, literal(field.name))))
+                place = f"IF({place} > 0, {place}, array_position({keys}, {literal(name)}))"
+            part = f"get({texts[_wire(field.dataType)]}, CAST({place} AS int) - 1)"
+            own_path = _child(path, literal(field.name))
+            if isinstance(field.dataType, _PARSED_EXACTLY):
+                value, errors = self.value(part, field.dataType, own_path)
+                fields.append(Converted(f"coalesce({first}, {value})", errors))
+            else:
+                fields.append(self.value(f"coalesce({first}, {part})", field.dataType, own_path))
         is_unknown = f"NOT arrays_overlap({keys}, array({', '.join(map(literal, names))}))"
         unknown = error(path, "'no field of the schema'")
         errors = bind(f"IF({is_unknown}, {unknown}, concat({', '.join(field.errors for field in fields)}))")
         is_empty = " AND ".join(f"{field.value} IS NULL" for field in fields)
         pairs = (f"{literal(name)}, {field.value}" for name, field in zip(kind.names, fields, strict=True))
         is_null = f"{parts} IS NULL OR (size({errors}) > 0 AND {is_empty})"
-        return Converted(f"IF({is_null}, NULL, named_struct({', '.join(pairs)}))", errors)
+        return parts, Converted(f"IF({is_null}, NULL, named_struct({', '.join(pairs)}))", errors)
 
     def _array(self, parts: str, kind: T.ArrayType, path: str) -> Converted:
         item, index = self.scope.variable(), self.scope.variable()
-        body = self._lambda(item, kind.elementType, f"concat({path}, '[', CAST({index} AS string), ']')")
-        items = self.scope.bind(f"transform({parts}, ({item}, {index}) -> {body})")
+        body = self._body(item, kind.elementType, f"concat({path}, '[', CAST({index} AS string), ']')")
+        items = self.scope.for_each("transform", parts, (item, index), *body)
         return Converted(f"{items}.value", f"flatten({items}.errors)")
 
     def _map(self, parts: str, kind: T.MapType, path: str) -> Converted:
         key, item = self.scope.variable(), self.scope.variable()
-        body = self._lambda(item, kind.valueType, _child(path, key))
-        items = self.scope.bind(f"transform_values({parts}, ({key}, {item}) -> {body})")
+        body = self._body(item, kind.valueType, _child(path, key))
+        items = self.scope.for_each("transform_values", parts, (key, item), *body)
         values = f"transform_values({items}, (key, item) -> item.value)"
         return Converted(values, f"flatten(map_values({items}).errors)")
 
-    def _lambda(self, text: str, kind: T.DataType, path: str) -> str:
+    def _body(self, text: str, kind: T.DataType, path: str) -> tuple[Scope, str]:
         inner = replace(self, scope=self.scope.inner())
         value, errors = inner.value(text, kind, path)
-        return inner.scope.enclose(f"named_struct('value', {value}, 'errors', {errors})")
+        return inner.scope, f"named_struct('value', {value}, 'errors', {errors})"
+
+
+def _lower_case(keys: str) -> str:
+    """An array of strings in lower case. A lambda would disable code generation for all that is evaluated with it."""
+    separator = literal("\0")
+    lowered = f"split(lower(array_join({keys}, {separator})), {separator})"
+    return f"IF(size({lowered}) = size({keys}), {lowered}, {keys})"
 
 
 def _child(path: str, name: str) -> str:
@@ -160,12 +185,21 @@ def _wire(kind: T.DataType) -> str:
     return "variant" if _is_variant(kind) else "string"
 
 
+def _first_type(kind: T.DataType) -> str:
+    """The type as which the parser first tries to read a field. That spares most numbers the detour through text."""
+    return kind.simpleString() if isinstance(kind, _PARSED_EXACTLY) else _wire(kind)
+
+
+def _finite(value: str, kind: T.DataType) -> str:
+    return f"IF(abs({value}) < double('inf'), {value}, NULL)" if isinstance(kind, T.DoubleType) else value
+
+
 def _parts(kind: T.DataType) -> str:
     """The type as which the parser reads a container."""
     if isinstance(kind, T.StructType):
         if not kind.fields:
             raise ValueError("the schema has no fields: write one like 'celsius double, unit string'")
-        fields = (f"`{field.name.replace('`', '``')}`:{_wire(field.dataType)}" for field in kind.fields)
+        fields = (f"`{field.name.replace('`', '``')}`:{_first_type(field.dataType)}" for field in kind.fields)
         return f"struct<{','.join(fields)}>"
     if isinstance(kind, T.ArrayType):
         return f"array<{_wire(kind.elementType)}>"

@@ -7,8 +7,7 @@ from pyspark.sql import types as T  # noqa: N812 - the conventional alias
 from sluicemq.spark.payloads.sql import Scope, literal
 
 DATE_PATTERN = r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}"
-# Spark's casts accept more: `21.5f` as a number, and `23:59` as a time of today.
-_NUMBER = literal(r"\A *+[+-]?(?:[0-9]++\.?+[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]{1,3})? *+\z")
+# Spark's cast also accepts `23:59`, as a time of today.
 _DATE = literal(rf"\A{DATE_PATTERN}(?:[T ][0-9]|\z)")
 _WITHOUT_ZONE = literal(rf"\A{DATE_PATTERN}(?:[T ][0-9:.]++)?\z")
 _WITHOUT_SECONDS = literal(rf"\A({DATE_PATTERN}[T ][0-9]{{2}}:[0-9]{{2}})(?=[Z+-])")
@@ -27,7 +26,7 @@ def convert_scalar(scope: Scope, text: str, kind: T.DataType, zone: str | None) 
     if isinstance(kind, T.StringType) or name == "variant":
         return text, ""
     if isinstance(kind, T.NumericType):
-        number = f"IF({text} RLIKE {_NUMBER}, {text}, NULL)"
+        number = f"IF({_ends_in_digit(text)}, {text}, NULL)"
         return _convert_number(scope, number, kind), f"not a number of type {name}"
     if isinstance(kind, T.BooleanType):
         return (
@@ -41,6 +40,11 @@ def convert_scalar(scope: Scope, text: str, kind: T.DataType, zone: str | None) 
     if isinstance(kind, T.BinaryType):
         return f"try_to_binary({text}, 'base64')", "not Base64"
     return f"try_cast({text} AS {name})", f"not of type {name}"
+
+
+def _ends_in_digit(text: str) -> str:
+    """Spark's cast also accepts Java's suffixes, and would read `70F` as 70."""
+    return f"right({text}, 1) <= '9'"
 
 
 def _convert_number(scope: Scope, number: str, kind: T.NumericType) -> str:
@@ -70,5 +74,5 @@ def _convert_time(text: str, zone: str | None) -> str:
         written = f"IF({text} RLIKE {_WITHOUT_ZONE}, try_cast({zoned} AS timestamp), {written})"
     return (
         f"CASE WHEN {text} RLIKE {_DATE} THEN {written}"
-        f" WHEN {text} RLIKE {_NUMBER} THEN timestamp_micros(CASE {units} END) END"
+        f" WHEN {_ends_in_digit(text)} THEN timestamp_micros(CASE {units} END) END"
     )

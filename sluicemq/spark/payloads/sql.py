@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
 from pyspark.sql import DataFrame
 
 _NAME = re.compile(r"\b_sluicemq_\d+\b")
+_MOST_PASSES, _PASSES_PER_STAGE = "spark.sql.analyzer.maxIterations", 10
 
 
 def literal(text: str) -> str:
@@ -47,27 +48,39 @@ class Scope:
 
     def add_columns(self, rows: DataFrame) -> DataFrame:
         """Evaluate the expressions as columns, and forget them."""
+        # Spark Connect analyzes all stages at once, and takes several passes for each.
+        needed, conf = _PASSES_PER_STAGE * len(self._stages), rows.sparkSession.conf
+        if needed > int(conf.get(_MOST_PASSES) or 0):
+            conf.set(_MOST_PASSES, str(needed))
         for stage in self._stages:
             rows = rows.selectExpr("*", *(f"{expression} AS {name}" for name, expression in stage.items()))
         self._stages, self._stage_of = [], {}
         return rows
 
-    def enclose(self, result: str) -> str:
-        """One expression that evaluates the named ones and then `result`. SQL binds a name only in a lambda."""
-        variables = [self.variable() for _ in self._stages]
+    def for_each(
+        self, function: str, collection: str, parameters: Sequence[str], body: Scope, result: str
+    ) -> str:
+        """Name `function(collection, parameters -> result)`, where `result` uses the names of the scope `body`.
 
-        def qualified(expression: str) -> str:
-            return _NAME.sub(
-                lambda name: (
-                    f"{variables[self._stage_of[name[0]]]}.{name[0][1:]}"
-                    if name[0] in self._stage_of
-                    else name[0]
-                ),
-                expression,
+        A lambda cannot name a value. So each stage is one more call, which passes a struct of the values that are
+        still needed to the next. Nesting the stages instead would soon exceed the limit of Spark's analyzer.
+        """
+        known, lambda_parameters = {name: name for name in parameters}, ", ".join(parameters)
+        for number, stage in enumerate(body._stages):
+            later = " ".join(
+                [result, *(one for stage in body._stages[number + 1 :] for one in stage.values())]
             )
+            needed = set(_NAME.findall(later))
+            kept = {name: name for name in known if name in needed} | stage
+            fields = ", ".join(f"'{name[1:]}', {_qualify(one, known)}" for name, one in kept.items())
+            collection = self.bind(
+                f"{function}({collection}, ({lambda_parameters}) -> named_struct({fields}))"
+            )
+            state = self.variable()
+            known = {name: f"{state}.{name[1:]}" for name in kept}
+            lambda_parameters = f"{state}, _" if function == "transform" else f"_, {state}"
+        return self.bind(f"{function}({collection}, ({lambda_parameters}) -> {_qualify(result, known)})")
 
-        result = qualified(result)
-        for variable, stage in reversed(list(zip(variables, self._stages, strict=True))):
-            fields = ", ".join(f"'{name[1:]}', {qualified(expression)}" for name, expression in stage.items())
-            result = f"transform(array(named_struct({fields})), {variable} -> {result})[0]"
-        return result
+
+def _qualify(expression: str, known: Mapping[str, str]) -> str:
+    return _NAME.sub(lambda name: known.get(name[0], name[0]), expression)
