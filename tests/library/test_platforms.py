@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(1_500)]
         (OLDEST, "classic"),
         ("4.2", "connect"),
         pytest.param(OLDEST, "connect", marks=pytest.mark.long),
-        pytest.param("4.0.4", "classic", marks=pytest.mark.long),
+        pytest.param("4.0.5", "classic", marks=pytest.mark.long),
         pytest.param("4.1.4", "classic", marks=pytest.mark.long),
     ],
 )
