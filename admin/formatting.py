@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from datetime import UTC, datetime
 
 _UNITS = (("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1))
@@ -69,3 +71,8 @@ def listed(names: list[str]) -> str:
 def node_kind(role: str) -> str:
     """What a node of this role is called: gateway, edge or coordinator."""
     return "gateway" if role == "combined" else role
+
+
+def assignments(values: Mapping[str, object]) -> str:
+    """As `name="a b" qos=1`. Values are JSON, so that none can pass for a further name."""
+    return " ".join(f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in values.items())

@@ -6,15 +6,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from admin.errors import AdminError, KafkaUnavailableError, UsageError
+from kafkaio import KafkaException
 from kafkaio.topics import TopicRejectedError
 from sluicemq.kafka.errors import KafkaConfigError, KafkaIOError, KafkaNotReadyError
 
 
 @contextmanager
 def admin_errors() -> Iterator[None]:
-    """Raise the matching AdminError for a KafkaIOError in the block."""
+    """Raise the matching AdminError for a KafkaIOError or KafkaException in the block."""
     try:
         yield
+    except KafkaException as error:
+        raise KafkaUnavailableError(
+            f"Kafka has failed a request: {error.args[0].str().rstrip('.')}."
+        ) from error
     except KafkaIOError as error:
         message = f"{str(error).rstrip('.')}."
         if isinstance(error, KafkaConfigError):

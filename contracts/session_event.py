@@ -234,6 +234,8 @@ class Granted:
     """Whether `sent` is unknown because the gateway crashed."""
     application: Progress | None = None
     """An APPLICATION's position in its Kafka topic; None if it has not started reading."""
+    packet_ids: tuple[int, ...] = ()
+    """As in `SessionRecord`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,6 +309,11 @@ def headers_of(event: SessionEvent) -> Headers:
     """The headers of an event's record: those of a will."""
     will = event.will if isinstance(event, ConnectRequested) else None
     return [] if will is None else will_record.encode(will)
+
+
+def by_offset(packet_ids: Sequence[int]) -> dict[int, int]:
+    """The flattened pairs of `Granted.packet_ids`, as a mapping."""
+    return dict(zip(packet_ids[::2], packet_ids[1::2], strict=False))
 
 
 def encode_disconnect(wanted: DisconnectWanted) -> bytes:

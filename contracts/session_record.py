@@ -110,6 +110,8 @@ class SessionRecord:
     """Whether an administrator has deleted it; that takes effect when its connection closes."""
     credentials: str = ""
     """From the latest CONNECT; see `ConnectRequested`."""
+    packet_ids: tuple[int, ...] = ()
+    """Offset, packet id, offset, and so on: restored messages that the client knows by an earlier cluster's ids."""
 
     @property
     def expires_at_ms(self) -> int | None:

@@ -27,6 +27,8 @@ from sluicemq.formats.topics import SHARE_PREFIX
 
 SOURCES = 1_000_000
 """The first source partition of dispatchers; above any real partition number."""
+RESTORED = 2 * SOURCES - 1
+"""The source partition of messages from a backup, which likewise have no position in `tbmq.msg.all`."""
 STABLE_SOURCES = range(1 << 48, 1 << 49)
 """The source partitions whose source offsets are those of `tbmq.msg.shared`."""
 RESERVED = 50_000

@@ -159,6 +159,8 @@ class GatewayState:
     """The id of its session store at startup; empty if it has no store, null if unknown or on an edge."""
     sessions: int | None = None
     """Those in the partitions that it owns; null from an edge or an older release."""
+    drain_rate: float | None = None
+    """Disconnects per second; 0 if it is not draining, null from a coordinator or an older release."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -131,3 +131,19 @@ class UnauthorizedRow(Model):
     reason: Mapped[str]
     last_at: Mapped[int] = mapped_column(index=True)
     attempts: Mapped[int]
+
+
+class AuditRow(Model):
+    """The audit trail (identity.audit)."""
+
+    __tablename__ = "audit_entry"
+    id: Mapped[str] = mapped_column(KEY, primary_key=True)
+    """The time in nanoseconds and a random suffix, so that it sorts by age and merges with a restored trail."""
+    at: Mapped[int]
+    expires_at: Mapped[int] = mapped_column(index=True)
+    user_name: Mapped[str]
+    source: Mapped[str]
+    address: Mapped[str]
+    action: Mapped[str]
+    details: Mapped[str]
+    """A JSON object."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Protocol
 
-from contracts.cluster_settings import STORE, RecordedSetting, shortened
+from contracts.cluster_settings import RESTORE, STORE, RecordedSetting, shortened
 from kafkaio.settings_evidence import Evidence
 from kafkaio.settings_log import SettingsLog
 from sluicemq.kafka.errors import SettingsConflictError
@@ -48,6 +48,10 @@ class Agreement:
         has_database: bool = False,
     ) -> str | None:
         """Check a coordinator or a combined gateway. Returns its store's id; empty without a store, None if unknown."""
+        if (restore := self._log.settings.get(RESTORE)) and restore.value:
+            raise SettingsConflictError(
+                "The cluster has only a part of a backup. Wait for `sluicemq restore`, or run it again."
+            )
         own = [RecordedSetting(name, value, author) for name, value in values.items()]
         if store is None:
             self.require([RecordedSetting(STORE, "", author), *own], has_database=has_database)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ConfigEntry,
     ConfigResource,
@@ -259,3 +259,10 @@ class _Requests:
             raise KafkaNotReadyError(
                 f"Kafka at {self._kafka} does not answer: {error.args[0].str()}"
             ) from None
+
+
+def delete_records(kafka: Kafka, topic: str, ends: Mapping[int, int]) -> None:
+    """Delete the records before these offsets, by partition. Raises `KafkaException`."""
+    wanted = [TopicPartition(topic, partition, end) for partition, end in ends.items()]
+    for deleted in shared_clients(kafka).admin.delete_records(wanted).values():
+        deleted.result()

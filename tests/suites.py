@@ -72,6 +72,7 @@ LONG_SYSTEM_PATHS = (
     "tests/admin/stack/test_sink.py",
     "tests/bench/chaos/test_run.py",
     "tests/cluster/test_gateway_groups.py",
+    "tests/cluster/test_growing.py",
     "tests/cluster/test_installed_demo.py",
     "tests/cluster/test_router_failover.py",
     "tests/cluster/test_security.py::test_all_clients_log_in_and_reveal_no_secret",

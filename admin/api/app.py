@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from importlib.metadata import version
 
-from fastapi import APIRouter, FastAPI, Response
+from fastapi import APIRouter, Depends, FastAPI, Response
 
+from admin.api.auditing import record_changes
 from admin.api.metrics import ApiMetrics, MetricsMiddleware
 from admin.api.path_names import KeepEncodedSlashes
 from admin.api.problems import add_problem_handlers
 from admin.api.routes import (
+    audit,
     authentication,
     blocked,
     clients,
@@ -48,10 +50,10 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     if metrics is not None:
         app.add_middleware(MetricsMiddleware, metrics=metrics)
     add_problem_handlers(app)
-    api = APIRouter(prefix=PREFIX)
+    api = APIRouter(prefix=PREFIX, dependencies=[Depends(record_changes, scope="function")])
     for routes in (
         session, users, credentials, blocked, authentication, view, clients, subscriptions, retained,
-        messages, overview, kafka, route_test, shared_subscriptions, delayed, traces,
+        messages, overview, kafka, route_test, shared_subscriptions, delayed, traces, audit,
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)

@@ -84,6 +84,7 @@ def caller(request: Request, services: AppServices) -> Caller:
             HTTPStatus.FORBIDDEN,
             f"CSRF check failed: send the session's csrf_token in the {CSRF_HEADER} header",
         )
+    request.state.user = login.user  # for the audit trail
     return Caller(login, token)
 
 

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from http import HTTPStatus
 
 from fastapi import FastAPI
 from fastapi.routing import iter_route_contexts
 from prometheus_client import Counter, Histogram
+from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
 from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from admin.cluster.states import ALIVE, STOPPED, StateView
+from contracts.state_record import EDGE
 from identity.database import Database
 from telemetry.health import Failure
 from telemetry.registry import process_registry
@@ -58,6 +62,25 @@ class ApiMetrics:
         self._seconds.labels(method, route).observe(seconds)
         if method == "POST" and route.endswith(_LOGIN) and (reason := _REFUSALS.get(HTTPStatus(status))):
             self._refused.labels(reason).inc()
+
+
+class EdgeLinks(Collector):
+    """The edges' links as the cluster sees them. An edge's own metrics are out of reach while its link is down."""
+
+    def __init__(self, view: StateView) -> None:
+        self._view = view
+
+    def collect(self) -> Iterable[Metric]:
+        """See `Collector`."""
+        family = GaugeMetricFamily(
+            "sluicemq_admin_edge_link_up",
+            "1 while an edge's reports arrive, 0 if they have ceased without a clean stop.",
+            labels=["edge"],
+        )
+        for state, seen in self._view.gateways():
+            if state.role == EDGE and seen.liveness != STOPPED:
+                family.add_metric([state.node], seen.liveness == ALIVE)
+        yield family
 
 
 class MetricsMiddleware:

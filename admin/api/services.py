@@ -10,6 +10,7 @@ from admin.cluster.cluster import ObservedCluster
 from admin.cluster.states import ALIVE
 from admin.errors import KafkaUnavailableError
 from contracts.state_record import COORDINATOR, Authentication
+from identity.audit import DEFAULT_DAYS, AuditTrail
 from identity.blocked import BlockedClients
 from identity.database import Database
 from identity.logins import Logins
@@ -30,8 +31,10 @@ class Services:
     """None if Kafka is not configured."""
     cluster: ObservedCluster | None = None
     """None if Kafka is not configured."""
+    audit_days: float = DEFAULT_DAYS
 
     def __post_init__(self) -> None:
+        self.audit = AuditTrail(self.database, self.audit_days)
         self.users = Users(self.database)
         self.logins = Logins(self.database)
         self.credentials = StoredCredentials(self.database)

@@ -9,7 +9,7 @@ import typer
 
 from admin.cli.addresses import parse_address
 from admin.cli.console import notify
-from admin.cli.identity_database import DatabaseUrl, plain_errors
+from admin.cli.identity_database import DatabaseUrl, audit_days, plain_errors
 from admin.cli.kafka_options import (
     KafkaConfig,
     TopicPrefix,
@@ -91,7 +91,7 @@ def administration(
         import uvicorn
 
         from admin.api.app import PREFIX, create_app
-        from admin.api.metrics import ApiMetrics, database_check
+        from admin.api.metrics import ApiMetrics, EdgeLinks, database_check
         from admin.api.server import server_config
         from admin.api.services import Services
         from admin.cluster.cluster import ClusterSettings, ObservedCluster
@@ -123,10 +123,12 @@ def administration(
                 ClusterSettings(connection, topic_prefix, SinkUrls(store, message_store, statistics_store))
             )
             cluster.recent.start()
-        services = Services(opened, clients=clients, cluster=cluster)
+        services = Services(opened, clients=clients, cluster=cluster, audit_days=audit_days())
         if services.users.count() == 0:
             notify("No users exist yet: create the first with `sluicemq users add NAME`.")
         metrics = ApiMetrics()
+        if cluster is not None:
+            metrics.registry.register(EdgeLinks(cluster.known_states))
         app = create_app(services, metrics)
         mount_console(app)
         config = server_config(app, host, port)

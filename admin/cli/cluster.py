@@ -18,7 +18,6 @@ from admin.kafka_errors import admin_errors
 from configuration.catalog import SETTINGS
 from configuration.cluster_settings import COMPARED, parse_client_type
 from configuration.model import Source, upper_case_environment
-from contracts import state_record
 from contracts.cluster_settings import BINDING, MAY_DIFFER, SAME, STORE, RecordedSetting
 from kafkaio.agreement import Agreement
 from kafkaio.settings_log import SettingsLog
@@ -43,9 +42,7 @@ def show(
     connection = checked_connection(kafka, kafka_config, read=[topics.states])
     with admin_errors():
         log = SettingsLog(connection, topics).read()
-    view = StateView()
-    for state in log.reports():
-        view.take(*state_record.encode(state), is_new=False)
+    view = StateView.of(log.reports())
     rows = [(name, log.settings.get(name), running_values(view, name)) for name in (*BINDING, *COMPARED)]
     if as_json:
         shown = {

@@ -9,6 +9,7 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
+from admin.cli.auditing import add_auditing
 from admin.cli.config_option import add_config_option
 
 _COMMANDS = {
@@ -22,6 +23,9 @@ _COMMANDS = {
     "status": "status:status",
     "messages": "messages:messages",
     "trace": "trace:trace",
+    "backup": "backup:backup",
+    "restore": "backup:restore",
+    "nodes": "nodes:app",
     "topics": "topics:app",
     "cluster": "cluster:app",
     "hooks": "hooks:app",
@@ -31,6 +35,7 @@ _COMMANDS = {
     "blocked": "blocked:app",
     "unauthorized": "unauthorized:app",
     "users": "users:app",
+    "audit": "audit:app",
     "config": "config:app",
 }
 """By name, a module of this package and its function or Typer app."""
@@ -61,5 +66,6 @@ def _load(name: str) -> Any:
         parent.command(name, context_settings=module.CONTEXT_SETTINGS, add_help_option=False)(command)
     else:
         parent.command(name)(command)
+    add_auditing(parent)
     add_config_option(parent, except_for=("submit", "config"))  # These two read the option themselves.
     return typer.main.get_group(parent).commands[name]

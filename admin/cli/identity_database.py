@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from admin.errors import AdminError, UsageError
+from configuration.sections.shared import AdminSection
 from identity.errors import DatabaseUrlError, IdentityError, InvalidError
 
 if TYPE_CHECKING:  # the SQL libraries load only when a database is opened
+    from identity.audit import AuditTrail
     from identity.blocked import BlockedClients
     from identity.shared_subscriptions import SharedSubscriptions
     from identity.stored_credentials import StoredCredentials
@@ -39,6 +41,7 @@ class Repositories:
     blocked: BlockedClients
     unauthorized: UnauthorizedClients
     shared: SharedSubscriptions
+    audit: AuditTrail
 
 
 @contextmanager
@@ -49,6 +52,7 @@ def identity_database(url: str) -> Iterator[Repositories]:
         UsageError: The URL or a value used in the block is invalid.
         AdminError: The database is unavailable, or a record is missing or already exists.
     """
+    from identity.audit import AuditTrail
     from identity.blocked import BlockedClients
     from identity.database import open_database
     from identity.shared_subscriptions import SharedSubscriptions
@@ -65,9 +69,15 @@ def identity_database(url: str) -> Iterator[Repositories]:
                 BlockedClients(database),
                 UnauthorizedClients(database),
                 SharedSubscriptions(database),
+                AuditTrail(database, audit_days()),
             )
         finally:
             database.close()
+
+
+def audit_days() -> float:
+    """The configured retention of the audit trail; raises `ConfigurationError`."""
+    return AdminSection.load().audit_days
 
 
 @contextmanager

@@ -25,7 +25,6 @@ from admin.cli.kafka_options import (
     topic_overrides,
 )
 from admin.cli.ordering_option import OrderingRule, ordering_rules
-from admin.errors import UsageError
 from admin.stack.administration import Administration, can_administrate
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.health_watch import watching_health
@@ -46,7 +45,10 @@ class StopRequested(BaseException):
 
 def up(
     gateways: Annotated[
-        int, typer.Option(min=0, max=64, help="Combined gateways: edge and coordinator in one.")
+        int,
+        typer.Option(
+            min=0, max=64, help="Combined gateways: edge and coordinator in one. 0 for an exact backup."
+        ),
     ] = 2,
     port: Annotated[
         int,
@@ -164,13 +166,12 @@ def up(
     """Run Kafka, the router and the gateways on this machine until Ctrl-C.
 
     When it accepts clients it prints one line, `READY {json}`: `mqtt` (a list of node, host, port and websocket_port),
-    `kafka` (the bootstrap servers), `kafka_config`, `topic_prefix`, `data`, `admin` (the web console's URL), and
-    `metrics` (a URL per component). Crashed components are restarted. Data persists in the data folder.
+    `kafka` (the bootstrap servers), `kafka_config`, `topic_prefix`, `data`, `store` (the embedded store's URL), `admin`
+    (the web console's), and `metrics` (a URL per component). Crashed components are restarted. Data persists in the
+    data folder.
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, and creates the topics that are missing there.
     """
-    if not (gateways or edges):
-        raise UsageError("No node would accept MQTT clients: give at least 1 for --gateways or --edges.")
     if ws_port is None:
         ws_port = WEBSOCKET_PORT if port else 0
     if admin_port is None:
@@ -216,6 +217,8 @@ def up(
     try:
         with embedded_stack(options, notify) as stack:
             print(ready_line(stack), flush=True)  # noqa: T201  (the line that scripts wait for)
+            if not stack.mqtt:
+                notify("No node accepts MQTT clients, so `sluicemq backup` now makes an exact copy.")
             if stack.administration:
                 announce_console(stack.administration, is_own=database is None)
             with watching_health(stack.connection, stack.topics.prefix, notify):
@@ -252,6 +255,7 @@ def stack_json(stack: Stack) -> str:
         "kafka_config": stack.connection.config_file and str(stack.connection.config_file),
         "topic_prefix": stack.topics.prefix,
         "data": str(stack.data),
+        "store": stack.store if "valkey" in stack.supervisor.names else None,  # another may have a password
         "admin": stack.administration and stack.administration.url,
         "metrics": dict(stack.metrics),
     }

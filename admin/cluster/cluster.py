@@ -11,13 +11,14 @@ from functools import partial
 
 from admin.clients.errors import ConflictError, NotFoundError
 from admin.cluster.kafka import KafkaObserver
+from admin.cluster.maintenance import drain_node, remove_node
 from admin.cluster.nodes import TablePartition, table_version
 from admin.cluster.overview import Overview, overview
 from admin.cluster.readers import Readers
 from admin.cluster.recent import RecentSamples, Sample
 from admin.cluster.running_traces import RunningTraces
 from admin.cluster.sinks import Sinks, SinkUrls
-from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States
+from admin.cluster.states import ALIVE, GONE, Seen, StateReader, States, StateView
 from admin.cluster.topic_list import TopicList
 from admin.errors import AdminError, KafkaUnavailableError
 from admin.traces import Trace
@@ -80,6 +81,11 @@ class ObservedCluster:
             raise KafkaUnavailableError(f"Kafka at {self._bootstrap}: {why}.")
         return self._reader
 
+    @property
+    def known_states(self) -> StateView:
+        """The state records that have been read so far; it does not wait."""
+        return self._reader.view
+
     def overview(self) -> Overview:
         """Return the overview, from the last known states while Kafka is unavailable.
 
@@ -128,6 +134,14 @@ class ObservedCluster:
     def forget(self, key: bytes) -> None:
         """Delete a component's state record."""
         self._reader.forget(key)
+
+    def drain(self, node: str, rate: float | None) -> None:
+        """See `drain_node`."""
+        drain_node(self._bootstrap, self.names, self.states.view, node, rate)
+
+    def remove_node(self, node: str) -> list[str]:
+        """See `remove_node`."""
+        return remove_node(self._bootstrap, self.names, self.states.view, node)
 
     def forget_sink(self, name: str) -> None:
         """Remove a retired sink from the list, and with it its warning.

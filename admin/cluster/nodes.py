@@ -43,6 +43,8 @@ class Node:
     """As of its last report; an edge cannot report while its link is down."""
     kafka_round_trip_ms: float | None = None
     """How long Kafka takes to answer it; null if its release does not measure that."""
+    drain_rate: float | None = None
+    """Disconnects per second; 0 if it is not draining, null if it cannot."""
 
 
 @dataclass(frozen=True)
@@ -110,6 +112,7 @@ def nodes_of(view: StateView) -> list[Node]:
             counters={**zeros, **state.counters} if state.role == EDGE else state.counters,
             failing=state.failing,
             role=state.role,
+            drain_rate=state.drain_rate,
             coordinator=state.coordinator,
             spool=state.spool,
             kafka_round_trip_ms=state.kafka_round_trip_ms,

@@ -17,6 +17,8 @@ from sluicemq.kafka.timeouts import SLOW_SECONDS
 _UNANSWERED = 10
 """More unanswered probes than this mean that the router has stalled (`coordinator.publishing.prober`)."""
 _ROUTER = "The router"
+_BEHIND_RECORDS, _BEHIND_MS = 50_000, 1_000
+"""A backlog and a median latency that a burst or a rollover does not reach together."""
 _NAMED = 5  # nodes in one warning
 
 
@@ -32,7 +34,7 @@ class Problem:
 
 def problems(view: StateView) -> list[Problem]:
     """All current problems; empty if the cluster is healthy."""
-    sources = (_of_kafka, _of_gateways, _of_routers, _of_probes, _of_sinks, _of_settings)
+    sources = (_of_kafka, _of_gateways, _of_routers, _of_probes, _of_partitions, _of_sinks, _of_settings)
     return [problem for source in sources for problem in source(view)]
 
 
@@ -87,6 +89,10 @@ def _of_gateways(view: StateView) -> Iterator[Problem]:
             yield _unresponsive(who, seen.seconds_ago, f"{link}, or remove it from the node list")
         elif seen.liveness == ALIVE:
             yield from _failing(who, state.failing)
+            if state.drain_rate:
+                yield _problem(
+                    who, "draining", f"is draining, and has {counted(state.connections, 'client')} left"
+                )
             if error := state.authentication.error:
                 yield _problem(who, "authentication", f"keeps its previous authentication providers: {error}")
     if are_edges_unserved:
@@ -128,6 +134,25 @@ def _of_probes(view: StateView) -> Iterator[Problem]:
     )
     if unanswered:
         yield _problem(_ROUTER, "probes", f"does not answer {unanswered}: messages wait in Kafka")
+
+
+def _of_partitions(view: StateView) -> Iterator[Problem]:
+    """A router that works and stays behind needs more tasks, and it has one for each partition."""
+    active = view.active_router()
+    if active is None or active[0].state not in ("running", "rolling_over"):
+        return
+    reports = [state.router for state, seen in view.gateways() if seen.liveness == ALIVE]
+    slow = [one for one in reports if one.latency_ms and one.latency_ms.p50 >= _BEHIND_MS]
+    if (worst := max(slow, key=lambda one: one.backlog or 0, default=None)) and (
+        worst.backlog or 0
+    ) >= _BEHIND_RECORDS:
+        partitions = len(worst.routed)
+        yield _problem(
+            _ROUTER,
+            "partitions",
+            f"stays {worst.backlog:,} records behind, and can use only {counted(partitions, 'core')}, one for each"
+            " partition. If its machines have idle cores, restore a backup with more partitions (docs/backup.md)",
+        )
 
 
 def _of_sinks(view: StateView) -> Iterator[Problem]:

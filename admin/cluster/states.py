@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -56,6 +56,14 @@ class StateView:
     """The cluster's recorded settings, which share the topic."""
     own_store_id: str | None = None
     """The id of the session store that this process reads; empty if that has none, None if unknown."""
+
+    @classmethod
+    def of(cls, reports: Iterable[ComponentState]) -> StateView:
+        """The view of reports that were read once."""
+        view = cls()
+        for state in reports:
+            view.take(*state_record.encode(state), is_new=False)
+        return view
 
     def take(self, key: bytes | None, value: bytes | None, *, is_new: bool) -> None:
         """Apply a record, skipping it if it is malformed."""

@@ -11,6 +11,7 @@ from fastapi import FastAPI
 from starlette.types import Receive, Scope, Send
 
 from admin.api.app import PREFIX
+from admin.api.auditing import FROM_CONSOLE
 from admin.api.caller import COOKIE, CSRF_HEADER
 
 
@@ -90,6 +91,7 @@ class Calls:
         async def app(scope: Scope, receive: Receive, send: Send) -> None:
             # httpx limits a URL to 64 KiB, which the longest client ids and topics exceed.
             scope["query_string"] = str(httpx.QueryParams(given)).encode()
+            scope[FROM_CONSOLE] = True
             await self._app(scope, receive, send)
 
         async with httpx.AsyncClient(

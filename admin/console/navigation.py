@@ -62,6 +62,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
         (
             MenuItem("/users", "Users", Role.ADMINISTRATOR),
             MenuItem("/tokens", "Tokens"),
+            MenuItem("/audit", "Audit trail", Role.ADMINISTRATOR),
         ),
     ),
 )

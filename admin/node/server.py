@@ -21,6 +21,7 @@ from edge.gateway.errors import LeaseExpiredError
 from edge.gateway.listeners.listeners import Listeners
 from edge.gateway.offline.edge import SpoolingEdge
 from edge.gateway.remote_edge import RemoteEdge, create_edge
+from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.config import GatewayConfig
 from telemetry.node.indicators import Indicators
 from telemetry.node.observed import Observed
@@ -74,16 +75,19 @@ async def serve(config: NodeConfig) -> None:
     signalled = asyncio.create_task(stopping.wait())
     while not stopping.is_set():
         async with AsyncExitStack() as shutdown:
-            running = asyncio.create_task(_run_incarnation(config, shutdown))
+            drains: list[Drain] = []
+            running = asyncio.create_task(_run_incarnation(config, shutdown, drains))
             await asyncio.wait([running, signalled], return_when=asyncio.FIRST_COMPLETED)
+            if isinstance(config, GatewayConfig) and config.drain_seconds and drains and not running.done():
+                await drains[0].finish_within(config.drain_seconds)
             running.cancel()
             with suppress(asyncio.CancelledError):
                 await running
             log.info("Stopping %s", config.node)
 
 
-async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack) -> None:
-    """Runs until it is cancelled."""
+async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack, drains: list[Drain]) -> None:
+    """Runs until it is cancelled. Once it has clients to drain, it adds to `drains`."""
     task = asyncio.current_task()
 
     def on_fatal(error: Exception) -> None:
@@ -96,7 +100,7 @@ async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack) -> None
     observed = Observed(config.node, role, config.metrics_listen)
     observed.open()
     shutdown.callback(observed.close)
-    observed.watch(await _start(config, on_fatal, shutdown))
+    observed.watch(await _start(config, on_fatal, shutdown, drains))
     observed.started()
     # What startup made lives as long as the incarnation, so collections need not look at it again.
     gc.unfreeze()
@@ -106,7 +110,7 @@ async def _run_incarnation(config: NodeConfig, shutdown: AsyncExitStack) -> None
 
 
 async def _start(
-    config: NodeConfig, on_fatal: Callable[[Exception], None], shutdown: AsyncExitStack
+    config: NodeConfig, on_fatal: Callable[[Exception], None], shutdown: AsyncExitStack, drains: list[Drain]
 ) -> Indicators:
     """The imports are late so that an edge loads neither the coordinator nor the store libraries."""
     node: RemoteEdge | SpoolingEdge | Gateway
@@ -126,6 +130,7 @@ async def _start(
     shutdown.push_async_callback(node.stop)
     await node.start()
     reload_on_hangup(node.edge.listeners)
+    drains.append(node.edge.sessions.drain)
     return node.edge.indicators
 
 

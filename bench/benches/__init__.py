@@ -11,6 +11,7 @@ from bench.benches.archive import measure_archive
 from bench.benches.authentication import measure_authentication
 from bench.benches.authorization import measure_authorization
 from bench.benches.backlog import measure_backlog
+from bench.benches.backup import measure_backup
 from bench.benches.connections import measure_connections
 from bench.benches.delivered import measure_delivered, measure_delivered_edges, measure_delivered_fan_in
 from bench.benches.distant_kafka import measure_distant_kafka
@@ -86,6 +87,7 @@ BENCHES: dict[str, Callable[[Environment], Result]] = {
     "archive": measure_archive,
     "replay": measure_replay,
     "offline": measure_offline,
+    "backup": measure_backup,
     "aged-logs": measure_aged_logs,
     "edge-start": measure_edge_start,
     "filters": measure_filters,

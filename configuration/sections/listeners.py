@@ -105,5 +105,7 @@ class TlsSection(Section):
     wss_client_authorities: Annotated[OptionalPath, Env("SLUICEMQ_WSS_CLIENT_CA")] = None
     """CAs of client certificates for WSS; defaults to `tls_client_authorities`."""
 
+    client_revocations: Annotated[OptionalPath, Env("SLUICEMQ_SSL_CLIENT_CRL")] = None
+    """PEM file with a current revocation list from each CA that issues client certificates, for TLS and WSS."""
     certificates_interval: Annotated[float, Field(ge=0), Env("SLUICEMQ_CERTIFICATES_INTERVAL_SEC")] = 10.0
     """Seconds between checks of the PEM files for changes; 0 reloads only on SIGHUP."""

@@ -50,3 +50,5 @@ class AdminSection(Section):
 
     listen: Annotated[str, Env("SLUICEMQ_ADMIN_LISTEN")] = "127.0.0.1:8083"
     """Listen address. Beyond loopback, put a TLS proxy in front."""
+    audit_days: Annotated[float, Field(gt=0, le=36_500), Env("SLUICEMQ_AUDIT_DAYS")] = 365.0
+    """Days for which the entries that this server or a command adds to the audit trail are kept."""

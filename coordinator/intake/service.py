@@ -26,6 +26,7 @@ from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 
 _IDLE = 0.2  # seconds that a poll may wait; only rebalances, leases and stopping depend on it
@@ -118,8 +119,11 @@ class Intake(Role[IntakePartition]):
         names, partitions = self._context.topic_cache.names, self._context.partitions[self._topics.edges]
         for number, state in states.items():
             if state.listing is not names:
-                state.listing = names
+                previous, state.listing = state.listing, names
                 nodes = {found[1] for found in map(self._uplink_pattern.fullmatch, names) if found}
+                for node in nodes & state.uplinks.keys() if previous else ():
+                    if self._topics.uplink(node) not in previous and self._was_removed(node, number):
+                        del state.uplinks[node]
                 for node in nodes - state.uplinks.keys():
                     if partition_of(node.encode(), partitions) == number:
                         state.uplinks[node] = self._new_uplink(node, EdgeRecord())
@@ -127,6 +131,13 @@ class Intake(Role[IntakePartition]):
         inboxes = [state.inbox for state in states.values()]
         self._reader.assign([*inboxes, *(one for one in uplinks if one.topic in names)])
         return uplinks
+
+    def _was_removed(self, node: str, partition: int) -> bool:
+        """Whether `sluicemq nodes remove` has deleted an edge's record, so that its id now names a new edge."""
+        topic = self._topics.edges
+        end = Offsets(self._context.kafka, committed=False).end(topic, partition)
+        records = RangeReader(self._context.kafka).latest(topic, partition, 0, end)
+        return not any(one.key() == node.encode() and one.value() is not None for one in records)
 
     def _new_uplink(self, node: str, state: EdgeRecord) -> Uplink:
         return Uplink(

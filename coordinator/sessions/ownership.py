@@ -441,6 +441,7 @@ class Ownership:
             clean_start=connect.clean_start,
             sent=() if session is None else session.sent,
             is_sent_unknown=session is not None and session.is_sent_unknown,
+            packet_ids=() if session is None else session.packet_ids,
         )
         yield self._store(client_id, granted)
         if granted.is_persistent and granted.client_type == APPLICATION:
@@ -456,6 +457,7 @@ class Ownership:
             sent=granted.sent,
             is_sent_unknown=granted.is_sent_unknown,
             application=self._progress.get(client_id),
+            packet_ids=granted.packet_ids,
         )
         yield Answer(connect.node, client_id, answer)
 

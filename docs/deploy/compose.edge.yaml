@@ -19,6 +19,7 @@ services:
       SLUICEMQ_AUTH_PROVIDERS: jwt
       SLUICEMQ_AUTH_JWT_JWKS_URL: ${JWKS_URL:?the key set of the token issuer}
       SLUICEMQ_AUTH_JWT_AUDIENCE: ${JWT_AUDIENCE:-sluicemq}
+      SLUICEMQ_DRAIN_SEC: "30"
       LISTENER_TCP_ENABLED: "false"
       LISTENER_SSL_ENABLED: "true"
       LISTENER_SSL_PEM_CERT: /secrets/tls.crt

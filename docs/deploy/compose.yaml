@@ -48,6 +48,7 @@ x-gateway-settings: &gateway-settings
   SLUICEMQ_DATABASE: postgresql://sluicemq:${POSTGRES_PASSWORD:?in .env}@postgres:5432/sluicemq
   SLUICEMQ_AUTH_PROVIDERS: ${SLUICEMQ_AUTH_PROVIDERS:-}
   LISTENER_WS_ENABLED: "true"
+  SLUICEMQ_DRAIN_SEC: "30"
 
 x-job: &job
   <<: *part

@@ -11,6 +11,7 @@ from edge.gateway.delivery.pipeline import DeliveryPipeline
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.drain import Drain
 from edge.gateway.settings.auto_subscribe import subscriptions_for
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
@@ -24,6 +25,7 @@ from edge.mqtt.events import (
     SubscribeReceived,
     UnsubscribeReceived,
 )
+from edge.mqtt.reason_codes import ReasonCode
 from edge.mqtt.states import State
 from telemetry.stall_watchdog import StallWatchdog
 
@@ -43,6 +45,7 @@ class ConnectionEvents:
         watchdog: StallWatchdog,
         access: Access | RetriedAccess | None,
         sessions: Clients,
+        drain: Drain,
         publishing: PublishPipeline,
         subscribing: NodeSubscriptions,
         retained: RetainedDelivery,
@@ -52,7 +55,7 @@ class ConnectionEvents:
         """Args: `access` is None if all clients are accepted."""
         self._counters, self._rules = context.counters, context.config.auto_subscribe
         self._watchdog, self._access, self._sessions, self._clients = watchdog, access, sessions, clients
-        self._publishing, self._subscribing = publishing, subscribing
+        self._publishing, self._subscribing, self._drain = publishing, subscribing, drain
         self.publish_received = publishing.admission.publish
         """See `Handler`."""
         self._persistent, self._rates, self._retained = delivery.sessions, delivery.rates, retained
@@ -69,6 +72,10 @@ class ConnectionEvents:
 
     def connect_received(self, connection: Connection, event: ConnectReceived) -> None:
         """Authenticate the client if required, then request its session."""
+        if self._drain.rate:
+            self._counters.refused += 1
+            connection.refuse(ReasonCode.USE_ANOTHER_SERVER)
+            return
         connection.user_name, connection.keep_alive = event.packet.user_name, event.packet.keep_alive
         if self._rules:
             connection.send_first(partial(self._automatic_progress, connection))

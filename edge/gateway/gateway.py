@@ -89,6 +89,7 @@ class Edge:
             watchdog,
             self._access,
             self.sessions.clients,
+            self.sessions.drain,
             publishing,
             self.subscribing,
             retained,
@@ -106,6 +107,13 @@ class Edge:
             budget,
         )
         self.listeners = Listeners(config, connect, counters, config.max_packet_size, config.connection_rates)
+        drain = self.sessions.drain
+        link_indicators |= Indicators(
+            counters,
+            dependencies={"drain": drain.failure},
+            status={"drain_rate": lambda: drain.rate},
+            collectors=[self.listeners.expiries],
+        )
         self.monitoring = Monitoring(
             context, clients, local, publishing, self.listeners, self._access, link_indicators, coordinator
         )

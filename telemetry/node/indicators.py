@@ -20,7 +20,7 @@ class Indicators:
     components: Mapping[str, Check] = field(default_factory=dict)
     """Readiness checks whose failures also appear in the status record."""
     dependencies: Mapping[str, Check] = field(default_factory=dict)
-    """Readiness checks of the router and the store, which have status records of their own."""
+    """Readiness checks of the router, the store and a drain, which the status records show in their own ways."""
     gauges: Mapping[str, Callable[[], float]] = field(default_factory=dict)
     """By the names in `collector.GAUGES`."""
     status: Mapping[str, Callable[[], Any]] = field(default_factory=dict)

@@ -159,10 +159,10 @@ def test_a_coordinator_reads_a_gateways_file(sluicemq, gateways, toml):
     assert alone == CoordinatorConfig.of(combined)
 
 
-@pytest.mark.parametrize(("edges", "cause"), [(0, "No node would accept"), (1, "Edges need a coordinator")])
-def test_a_stack_needs_both_roles(sluicemq, tmp_path, edges, cause, monkeypatch):
+def test_a_stacks_edges_need_a_coordinator(sluicemq, tmp_path, monkeypatch):
     monkeypatch.setattr("admin.cli.up.signal", Mock())
-    assert cause in sluicemq("up", "--data", tmp_path, "--gateways", 0, "--edges", edges, status=2).err
+    refusal = sluicemq("up", "--data", tmp_path, "--gateways", 0, "--edges", 1, status=2).err
+    assert "Edges need a coordinator" in refusal
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,9 @@ import yaml
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from admin.api.metrics import ApiMetrics
+from admin.api.metrics import ApiMetrics, EdgeLinks
+from admin.cluster.states import StateView
+from tests.admin.cluster.fakes import EDGE
 from tests.docs.metrics_page import DOCS, page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 
@@ -122,6 +124,7 @@ def test_no_two_panels_overlap() -> None:
 def test_admin_metrics_match_the_documentation() -> None:
     metrics = ApiMetrics()
     metrics.answered("GET", "/api/v1/users", 200, 0.01)
+    metrics.registry.register(EdgeLinks(StateView.of([EDGE])))
     with served(metrics.registry, {}) as scrape:
         assert scraped_metrics(scrape.metrics(), "admin") == page_metrics("admin")
 

@@ -51,6 +51,7 @@ def test_scraped_metrics_match_the_documentation(stack: Stack, running: str, par
         page = {name: ("gauge", labels) for name, (_, labels) in page.items()}
     optional = {"sluicemq_router_last_batch_duration_seconds", "sluicemq_router_last_batch_rows"}
     optional |= {name for name in page if "_spool_" in name or "_hook_" in name or name.endswith("_link_up")}
+    optional.add("sluicemq_gateway_certificate_expiry_time_seconds")  # only with TLS
     assert found.keys() - optional == page.keys() - optional
     for name, (kind, _) in found.items():
         assert kind == page[name][0], name

@@ -8,7 +8,7 @@ from http import HTTPStatus
 from typing import Annotated
 
 from fastapi import APIRouter, Query
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from admin.api.caller import Operator, Viewer
 from admin.api.dependencies import NeedsCluster, NeedsStatistics
@@ -47,6 +47,13 @@ class Statistics(BaseModel):
     to_ms: int
     step_ms: int
     series: list[Series]
+
+
+class DrainRequest(BaseModel):
+    """The pace of a drain."""
+
+    rate: Annotated[float, Field(ge=0.01, le=1e6)] = 100.0
+    """Clients to disconnect per second."""
 
 
 class Counted(BaseModel):
@@ -92,6 +99,18 @@ def forget_node(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
     if found.liveness == ALIVE:
         raise ProblemError(HTTPStatus.CONFLICT, f"{node} is running: stop it first")
     cluster.forget(gateway_key(node))
+
+
+@router.put("/nodes/{node}/drain", status_code=HTTPStatus.ACCEPTED)
+def drain_node(node: PathName, given: DrainRequest, _: Operator, cluster: NeedsCluster) -> None:
+    """Send a node's clients elsewhere. Its `drain_rate` and `connections` show the progress."""
+    cluster.drain(node, given.rate)
+
+
+@router.delete("/nodes/{node}/drain", status_code=HTTPStatus.ACCEPTED)
+def cancel_drain(node: PathName, _: Operator, cluster: NeedsCluster) -> None:
+    """Let a node accept clients again."""
+    cluster.drain(node, None)
 
 
 @router.get("/router")

@@ -10,7 +10,8 @@ from nicegui import ui
 
 from admin.api.path_names import encode_name
 from admin.console.counter_labels import labelled
-from admin.console.dialogs import confirm_removal
+from admin.console.dialogs import confirm_removal, form_dialog
+from admin.console.fields import number_field
 from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
@@ -44,6 +45,33 @@ async def nodes(view: View) -> None:
             verb="Forget",
         )
 
+    def drain(row: Row) -> None:
+        fields: list[ui.number] = []
+
+        def fill() -> None:
+            ui.label("It refuses new clients and disconnects the others, which publishes their wills.")
+            fields.append(number_field("Clients per second", 100, low=1))
+
+        async def submit() -> None:
+            await view.calls.send(
+                "PUT", f"/nodes/{encode_name(row['node'])}/drain", {"rate": fields[0].value}
+            )
+
+        form_dialog(f"Drain {row['node']}?", "Drain", fill, submit, is_destructive=True)
+
+    def cancel_drain(row: Row) -> None:
+        path = f"/nodes/{encode_name(row['node'])}/drain"
+        question = f"End the drain of {row['node']}?"
+        confirm_removal(
+            view,
+            question,
+            "It accepts clients again.",
+            path,
+            listing.refresh,
+            verb="End drain",
+            is_destructive=False,
+        )
+
     listing = Listing(
         view,
         "nodes",
@@ -64,7 +92,15 @@ async def nodes(view: View) -> None:
             ),
             Column("Started", lambda row: ago(row["started_at_ms"], epoch_ms())),
         ),
-        (Action("Forget", forget, danger=True, applies=lambda row: row["state"] != "living"),)
+        (
+            Action("Drain", drain, applies=lambda row: row["state"] == "living" and row["drain_rate"] == 0),
+            Action(
+                "End drain",
+                cancel_drain,
+                applies=lambda row: row["state"] == "living" and bool(row["drain_rate"]),
+            ),
+            Action("Forget", forget, danger=True, applies=lambda row: row["state"] != "living"),
+        )
         if view.may_change
         else (),
         empty="No node has reported yet.",
@@ -103,6 +139,8 @@ def _round_trip(row: Row) -> str:
 
 
 def _node_state(row: Row) -> Cell:
+    if row["state"] == "living" and row["drain_rate"]:
+        return Cell("Draining", tone="warn", note=f"{row['drain_rate']:g} clients a second")
     if row["state"] == "living" and row["failing"]:
         return Cell("Failing", tone="bad", note=listed([check["name"] for check in row["failing"]]))
     if row["state"] == "living" and (row["kafka_round_trip_ms"] or 0) >= 1_000 * SLOW_SECONDS:

@@ -63,6 +63,9 @@ spec:
               value: https://login.example.com/jwks.json
             - name: SLUICEMQ_AUTH_JWT_AUDIENCE
               value: sluicemq
+            # After SIGTERM, disconnect the clients over half of the grace period.
+            - name: SLUICEMQ_DRAIN_SEC
+              value: "30"
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
             - name: LISTENER_TCP_ENABLED

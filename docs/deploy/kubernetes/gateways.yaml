@@ -61,6 +61,9 @@ spec:
             # Without this, every client is accepted. Add credentials with `sluicemq credentials` (docs/identity.md).
             - name: SLUICEMQ_AUTH_PROVIDERS
               value: basic
+            # After SIGTERM, disconnect the clients over half of the grace period.
+            - name: SLUICEMQ_DRAIN_SEC
+              value: "30"
             - name: SLUICEMQ_METRICS_LISTEN
               value: 0.0.0.0:9464
             - name: LISTENER_TCP_BIND_ADDRESS

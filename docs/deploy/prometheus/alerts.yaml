@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: A gateway's clients connect to another one. Without any router, messages wait in Kafka; without a sink, its store falls behind.
       - alert: SluiceMQCheckFails
-        expr: sluicemq_health_check_failing == 1
+        expr: sluicemq_health_check_failing{check!="drain"} == 1
         for: 2m
         labels:
           severity: critical
@@ -57,6 +57,30 @@ groups:
         annotations:
           summary: The active router keeps changing
           description: Look for long garbage collections, overloaded drivers and an unreliable link to Kafka.
+      - alert: SluiceMQEdgeLinkIsDown
+        expr: max by (edge) (sluicemq_admin_edge_link_up) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The edge {{ $labels.edge }} no longer reports"
+          description: Check the edge and its link to Kafka. If it is retired, run sluicemq nodes remove.
+      - alert: SluiceMQCertificateExpires
+        expr: sluicemq_gateway_certificate_expiry_time_seconds{file!="crl"} - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: the {{ $labels.listener }} listener's {{ $labels.file }} expires in {{ $value | humanizeDuration }}"
+          description: Replace the file. If it is new already, the gateway's log says why it was not loaded.
+      - alert: SluiceMQRevocationListExpires
+        expr: sluicemq_gateway_certificate_expiry_time_seconds{file="crl"} - time() < 6 * 3600
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }}: a revocation list expires in {{ $value | humanizeDuration }}"
+          description: Replace the file of SLUICEMQ_SSL_CLIENT_CRL. Once a list has expired, all clients of its CA are rejected.
       - alert: SluiceMQSpoolIsOld
         expr: sluicemq_gateway_spool_oldest_age_seconds > 300
         for: 1m

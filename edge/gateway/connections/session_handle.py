@@ -78,6 +78,8 @@ class SessionHandle:
     """Of a grant whose last record has not arrived."""
     sent: tuple[int, ...] = ()
     """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic."""
+    packet_ids: tuple[int, ...] = ()
+    """As in its grant."""
     is_unfed: bool = True
     """Whether delivery of queued messages has not begun, so that the previous connection's `sent` still applies."""
     unsettled: int = 0

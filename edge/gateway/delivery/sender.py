@@ -10,6 +10,7 @@ from functools import partial
 from contracts import publish_record
 from contracts.persisted_record import Message, packet_id
 from contracts.retained_record import is_copy
+from contracts.session_event import by_offset
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.outgoing import outgoing_message
@@ -60,6 +61,9 @@ class Sender:
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
         release a later message with the same id before resending it (I5)."""
+        restored = by_offset(connection.handle.packet_ids if connection.handle else ())
+        self.id_of = (lambda offset: restored.get(offset) or packet_id(offset)) if restored else packet_id
+        """The packet id of the message at an offset."""
         self._is_waiting = False
         self._uncertain_sent = 0
         self._loop = asyncio.get_running_loop()
@@ -71,7 +75,7 @@ class Sender:
 
     def can_send(self, offset: int) -> bool:
         """Whether the window has room and this offset's packet id is free."""
-        number = packet_id(offset)
+        number = self.id_of(offset)
         self._is_waiting = number in self.reserved
         return not self._is_waiting and self.connection.core.can_deliver_as(number)
 
@@ -81,8 +85,8 @@ class Sender:
 
     def release(self, offset: int) -> None:
         """Send PUBREL for a PUBREC of an earlier connection; check `can_send` first."""
-        self.reserved.add(packet_id(offset))
-        self.connection.core.resume_release(packet_id(offset), OutgoingMessage(_UNKNOWN, tag=offset))
+        self.reserved.add(self.id_of(offset))
+        self.connection.core.resume_release(self.id_of(offset), OutgoingMessage(_UNKNOWN, tag=offset))
 
     def reception(self, packet_id: int) -> Callable[[], None]:
         """Handle PUBREC; returns what to call when it is durable, which sends PUBREL (I5)."""
@@ -166,7 +170,7 @@ class Sender:
             return None
         now = self._loop.time()
         return self.connection.core.deliver_as(
-            packet_id(message.offset),
+            self.id_of(message.offset),
             outgoing_message(record, now, message.offset),
             qos,
             # [MQTT-3.3.1-12], [MQTT-3.3.1-13]; a copy of a retained message has it always, [MQTT-3.3.1-8] of 3.1.1

@@ -15,6 +15,7 @@ from pydantic import SecretStr
 
 from configuration.sections.listeners import ClientAuth
 from edge.gateway.errors import CertificateFilesError
+from edge.gateway.listeners.expiry import earliest_expiry
 
 log = logging.getLogger(__name__)
 
@@ -31,14 +32,24 @@ class CertificateFiles:
     client_auth: ClientAuth = ClientAuth.OFF
     client_authorities: Path | None = None
     """The CA certificates for verifying clients."""
+    revocations: Path | None = None
+    """The CAs' revocation lists."""
+
+    @property
+    def public(self) -> dict[str, Path]:
+        """The files in use that expire, by their names in metrics."""
+        found = {
+            "certificate": self.certificate,
+            "client_ca": self.client_authorities,
+            "crl": self.revocations,
+        }
+        is_used = self.client_auth is not ClientAuth.OFF
+        return {name: path for name, path in found.items() if path and (is_used or name == "certificate")}
 
     @property
     def paths(self) -> list[Path]:
         """All configured files."""
-        found = [self.certificate, self.key]
-        if self.client_auth is not ClientAuth.OFF:
-            found.append(self.client_authorities)
-        return [path for path in found if path is not None]
+        return [*self.public.values(), *filter(None, [self.key])]
 
 
 class Certificates:
@@ -50,6 +61,8 @@ class Certificates:
         self._seen = self._fingerprint()
         self.context = _read(listener, files)
         """For new connections."""
+        self.expiries = _expiries(files)
+        """Of `CertificateFiles.public`, in Unix time."""
 
     def reload(self) -> bool:
         """Reload the files, log the outcome, and return whether they are in use."""
@@ -59,6 +72,7 @@ class Certificates:
         except CertificateFilesError as error:
             log.warning("Keeping the previous certificate: %s", error)
             return False
+        self.expiries = _expiries(self._files)
         log.info("the %s listener has a new certificate", self._listener)
         return True
 
@@ -69,6 +83,11 @@ class Certificates:
     def _fingerprint(self) -> list[tuple[int, ...] | None]:
         """A fingerprint of the files' state."""
         return [_state(path) for path in self._files.paths]
+
+
+def _expiries(files: CertificateFiles) -> dict[str, float]:
+    found = {name: earliest_expiry(path) for name, path in files.public.items()}
+    return {name: seconds for name, seconds in found.items() if seconds is not None}
 
 
 def _state(path: Path) -> tuple[int, ...] | None:
@@ -111,11 +130,28 @@ def _request_client_certificates(listener: str, context: ssl.SSLContext, files: 
         f"The {listener} listener cannot use the client CA file {authorities}",
         "give certificates in PEM",
     )
+    if files.revocations is not None:
+        _check_revocations(listener, context, files.revocations)
     is_optional = files.client_auth is ClientAuth.OPTIONAL
     context.verify_mode = ssl.CERT_OPTIONAL if is_optional else ssl.CERT_REQUIRED
     # A resumed session has the client's certificate without its chain.
     context.num_tickets = 0
     context.options |= ssl.OP_NO_TICKET
+
+
+def _check_revocations(listener: str, context: ssl.SSLContext, path: Path) -> None:
+    """From now on, a client's certificate needs a current list from its issuer, and must not be on it."""
+    _check(listener, "revocation list", path, b"X509 CRL-----")
+    if b"CERTIFICATE-----" in path.read_bytes():  # OpenSSL would trust it as a CA
+        raise CertificateFilesError(
+            f"The {listener} listener's revocation list {path} also has a certificate: move that to the client CA file."
+        )
+    _try(
+        lambda: context.load_verify_locations(path),
+        f"The {listener} listener cannot use the revocation list {path}",
+        "give revocation lists in PEM",
+    )
+    context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
 
 
 def _check(listener: str, what: str, path: Path, mark: bytes) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from edge.gateway.connections.connection import Connection
 from edge.gateway.limits.connection_rates import ConnectionRates
 from edge.gateway.listeners.certificates import Certificates
+from edge.gateway.listeners.expiry import ExpiryCollector
 from edge.gateway.listeners.guarded_port import GuardedPort, Guards
 from edge.gateway.listeners.settings import WEBSOCKET_PATH, ListenerSettings
 from edge.gateway.listeners.websocket import WebSocket
@@ -49,6 +50,7 @@ class Listeners:
         """The secure WebSocket listener's address."""
         certificates = config.load_certificates()
         self._certificates = list(certificates.values())
+        self.expiries = ExpiryCollector(lambda: {name: one.expiries for name, one in certificates.items()})
         self._rates = rates
         self._guards_of_tcp = self._guards(config.tcp_proxied, config.tcp_max_connections)
         self._guards_of_websocket = self._guards(config.ws_proxied, config.ws_max_connections)

@@ -24,13 +24,17 @@ class ListenerSettings(ListenerSection, TlsSection):
             return None
         return CertificateFiles(
             self.tls_certificate, self.tls_key, self.tls_key_password,
-            self.tls_client_auth, self.tls_client_authorities,
+            self.tls_client_auth, self.tls_client_authorities, self.client_revocations,
         )  # fmt: skip
 
     @property
     def wss_files(self) -> CertificateFiles | None:
         """Those of the listener for WebSocket over TLS."""
-        asked = self.wss_client_auth, self.wss_client_authorities or self.tls_client_authorities
+        asked = (
+            self.wss_client_auth,
+            self.wss_client_authorities or self.tls_client_authorities,
+            self.client_revocations,
+        )
         if self.wss_certificate is not None:
             return CertificateFiles(self.wss_certificate, self.wss_key, self.wss_key_password, *asked)
         if self.tls_certificate is not None:

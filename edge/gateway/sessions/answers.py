@@ -6,11 +6,12 @@ import asyncio
 import logging
 from collections import deque
 
-from contracts import session_event
+from contracts import drain_record, session_event
 from contracts.session_event import Granted, Refused
 from edge.gateway.context import EdgeContext
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.drain import Drain
 from kafkaio import Message
 from sluicemq.formats.errors import RecordError
 
@@ -22,9 +23,10 @@ _READ_BYTES = 64 << 10  # per loop iteration; the grant of a large session has m
 class Answers:
     """Follows the node's response and disconnect topics."""
 
-    def __init__(self, context: EdgeContext, clients: Clients, changes: Changes) -> None:
+    def __init__(self, context: EdgeContext, clients: Clients, drain: Drain, changes: Changes) -> None:
         topics, node = context.config.topics, context.config.node
         self._clients, self._changes, self._counters = clients, changes, context.counters
+        self._context, self._drain = context, drain
         self._disconnects = topics.disconnects(node)
         self._unread: deque[Message] = deque()
         self._is_stopped = False
@@ -59,7 +61,10 @@ class Answers:
                 log.exception("Handling record %s of %s failed", message.offset(), message.topic())
 
     def _dispatch(self, message: Message) -> None:
-        if message.topic() == self._disconnects:
+        if message.key() == drain_record.KEY:
+            if (wanted := drain_record.decode(message.value())).boot == self._context.boot:
+                self._drain.change(wanted.rate)
+        elif message.topic() == self._disconnects:
             self._clients.disconnect_wanted(session_event.decode_disconnect(message.value()))
         elif isinstance(answer := session_event.decode_answer(message.value()), Granted):
             self._clients.granted(answer)

@@ -108,6 +108,7 @@ class Clients:
             handle.subscriptions = ()
         self._waiting_since.pop(handle, None)
         handle.phase, handle.session_present = Phase.CONNECTED, answer.session_present
+        handle.packet_ids = answer.packet_ids
         handle.is_unfed = answer.is_sent_unknown or bool(answer.sent)
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
@@ -143,6 +144,11 @@ class Clients:
             self._registry[handle].is_given_up = True
         for handle in granted:
             self._end(handle, ReasonCode.SERVER_BUSY)
+
+    def send_away(self, connection: Connection) -> None:
+        """End a connection, and tell the client to use another node."""
+        if connection.handle is not None:
+            self._end(connection.handle, ReasonCode.USE_ANOTHER_SERVER)
 
     async def close(self, seconds: float) -> None:
         """Disconnect all clients, and wait this long at most until their ends are reported."""

@@ -10,6 +10,7 @@ from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.answers import Answers
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
+from edge.gateway.sessions.drain import Drain
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.sessions.will_publishing import WillPublishing
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
@@ -39,11 +40,15 @@ class Sessions:
             else SpoolingClients(*parts, context.spool, subscribing.holds_any)
         )
         self._events = events
-        self._answers = Answers(context, self.clients, Changes(context.link, registry, subscribing))
+        self.drain = Drain(registry, self.clients.send_away)
+        self._answers = Answers(
+            context, self.clients, self.drain, Changes(context.link, registry, subscribing)
+        )
         watchdog.on_frozen(self.clients.give_up)
 
     async def stop(self, timeout: float = _STOP_TIMEOUT) -> None:  # noqa: ASYNC109 - it continues afterwards
         """Disconnect all clients and pass their last events to the link, which the caller flushes."""
+        self.drain.change(0)
         await self.clients.close(timeout)
         self._answers.stop()
         self._events.flush()

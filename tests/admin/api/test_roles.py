@@ -20,6 +20,7 @@ EVERYBODYS = {
 }  # fmt: skip
 """Routes other than GET that a viewer may call."""
 ADMINISTRATORS = {
+    ("GET", "/audit"),
     ("GET", "/users"), ("POST", "/users"), ("PATCH", "/users/{name}"), ("DELETE", "/users/{name}"),
     ("PUT", "/authentication/order"), ("DELETE", "/authentication/order"),
     ("PUT", "/authentication/providers/{name}"), ("DELETE", "/authentication/providers/{name}"),

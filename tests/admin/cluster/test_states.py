@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from admin.api.metrics import EdgeLinks
 from admin.cluster.overview import overview
 from admin.cluster.states import ALIVE, STOPPED, UNRESPONSIVE, StateView
 from contracts import state_record
 from contracts.session_census import Census
-from contracts.state_record import Authentication, RouterSeen, unresponsive_after
+from contracts.state_record import Authentication, Latency, RouterSeen, unresponsive_after
 from tests.admin.cluster.fakes import COORDINATOR, EDGE, GATEWAY, NOW, ROUTER, Clock, FakeParts
 
 
@@ -157,3 +158,26 @@ def test_a_report_may_be_later_while_kafka_is_slow():
     states.say(GATEWAY, replace(EDGE, interval_s=GATEWAY.interval_s, kafka_round_trip_ms=2_100.0))
     states.clock.now += unresponsive_after(GATEWAY) + 10
     assert lives(states.view) == {"edge1": ALIVE, "gw1": UNRESPONSIVE}
+
+
+def test_a_router_that_stays_behind_is_told_of_its_partitions() -> None:
+    def warnings(backlog: int, median_ms: float) -> list[str]:
+        fakes = FakeParts()
+        seen = replace(
+            GATEWAY.router, backlog=backlog, latency_ms=Latency(9e3, median_ms, 9e3, 4), routed=(5,)
+        )
+        fakes.states.say(replace(GATEWAY, router=seen), ROUTER)
+        return overview(fakes.states.view, None).warnings
+
+    assert warnings(200_000, 3) == warnings(10, 5_000) == []
+    [warning] = warnings(200_000, 5_000)
+    assert "200,000 records behind, and can use only 1 core" in warning
+
+
+def test_an_edges_link_is_down_when_it_falls_silent() -> None:
+    states = FakeParts().states
+    states.say(GATEWAY, EDGE, replace(EDGE, node="stopped", is_stopped=True))
+    states.clock.now += 600
+    states.say(replace(EDGE, node="edge2", at_ms=round(1000 * states.clock.now)))
+    [family] = EdgeLinks(states.view).collect()
+    assert {one.labels["edge"]: one.value for one in family.samples} == {"edge1": 0, "edge2": 1}

@@ -96,7 +96,10 @@ def keep_saying(parts: FakeParts, stop: threading.Event, failing: tuple[FailingC
     )
     other = replace(other, kafka_round_trip_ms=2_100.0 if failing else 1.0)
     exposed = ("0.0.0.0:1883",) if failing else ()
+    drains = {"gw1": 0.0}
+    parts.cluster.drain = lambda node, rate: drains.update({node: rate or 0.0})
     for number in range(10**9):
+        gateway = replace(gateway, drain_rate=drains["gw1"])
         at_ms = round(time.time() * 1000)
         rates = Rates(100.0 + number % 7, 200.0 + number % 5, 0.0)
         parts.states.say(

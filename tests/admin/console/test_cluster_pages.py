@@ -198,3 +198,16 @@ def test_share_groups_of_devices_are_listed(visit: Visit) -> None:
     visitor = visit(Role.VIEWER, "/shared-subscriptions")
     visitor.row("jobs/#").get_by_role("link", name="1").click()
     expect(visitor.row("$share/g/jobs/#")).to_contain_text("lamp-00")
+
+
+def test_a_drain_is_listed_in_the_audit_trail(visit: Visit) -> None:
+    visitor = visit(Role.ADMINISTRATOR, "/nodes")
+    visitor.button("Drain: gw1").click()
+    visitor.dialog().get_by_label("Clients per second").fill("25")
+    visitor.dialog().get_by_role("button", name="Drain").click()
+    expect(visitor.row("gw1")).to_contain_text("25 clients a second")
+    visitor.button("End drain: gw1").click()
+    visitor.dialog().get_by_role("button", name="End drain").click()
+    expect(visitor.row("gw1")).not_to_contain_text("Draining")
+    visitor.go("/audit")
+    expect(visitor.row("PUT /nodes/{node}/drain")).to_contain_text(re.compile('console.*rate=25.*node="gw1"'))

@@ -9,7 +9,6 @@ import math
 from collections.abc import Callable, Collection
 from itertools import islice
 
-from contracts.persisted_record import packet_id
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.requeuing import Requeuing
@@ -33,7 +32,7 @@ class Feed:
         self._sender, self._connection, self._buffer = sender, sender.connection, buffer
         self._acknowledgements, self._replenish = acknowledgements, replenish
         self._sent_before = set(sent or ())
-        self._last_sent_as = {packet_id(at): at for at in sorted(self._sent_before)}
+        self._last_sent_as = {self._sender.id_of(at): at for at in sorted(self._sent_before)}
         self._maybe_sent = sender.window if sent is None else 0
         self._is_sent_unknown = sent is None
         self._releases = buffer.releases
@@ -85,11 +84,11 @@ class Feed:
         sent.difference_update(self._requeuing.pending if self._requeuing else ())
         sent.update(at for at in self._sent_before if at in buffer.sizes or at in outstanding)
         # `_release` relies on this: a message that still waits for its packet id is never listed.
-        taken = self._sender.reserved | {packet_id(at) for at in (*sent, *self._releases)}
+        taken = self._sender.reserved | {self._sender.id_of(at) for at in (*sent, *self._releases)}
         for at in islice(unsent, self._maybe_sent):
-            if at <= buffer.backlog.last_offset and packet_id(at) not in taken:
+            if at <= buffer.backlog.last_offset and self._sender.id_of(at) not in taken:
                 sent.add(at)
-                taken.add(packet_id(at))
+                taken.add(self._sender.id_of(at))
         return sorted(sent)
 
     def completed(self, event: DeliveryCompleted) -> None:
@@ -109,7 +108,7 @@ class Feed:
             self._acknowledgements.received(self._connection, offset, self._sender.reception(event.packet_id))
 
     def _release(self, offset: int) -> None:
-        if self._last_sent_as.get(packet_id(offset), -1) > offset:
+        if self._last_sent_as.get(self._sender.id_of(offset), -1) > offset:
             # Its packet id was reused, so it is complete: a stalled node logged the PUBREC after the PUBCOMP.
             self._acknowledgements.acked(self._connection, offset)
         else:

@@ -48,6 +48,17 @@ class Authority:
         """Issue one for a server on 127.0.0.1, or for a client; `days` says how long it is valid from now on."""
         return self._issue(name, issuer=self.own, is_server=is_server, password=password, days=days)
 
+    def revocation_list(self, *revoked: Issued, days: int = 1) -> bytes:
+        """In PEM; `days` says how long it is current from now on."""
+        now = datetime.datetime.now(datetime.UTC)
+        entries = [
+            x509.RevokedCertificateBuilder(one.x509.serial_number, now - _DAY).build() for one in revoked
+        ]
+        builder = x509.CertificateRevocationListBuilder(
+            self.own.x509.subject, now - 10 * _DAY, now + days * _DAY, revoked_certificates=entries
+        )
+        return builder.sign(self.own.private_key, _SHA256).public_bytes(serialization.Encoding.PEM)
+
     def _issue(
         self, name: str, issuer: Issued | None, *, is_authority: bool = False, is_server: bool = False,
         password: str | None = None, days: int = 1,

@@ -1,0 +1,11 @@
+"""Logical backups, which hold no Kafka offsets and so fit any prefix, store and partition count (docs/backup.md).
+
+entries     what a backup holds
+folder      its files, manifest and checksums
+logs        bounded reads of the cluster's Kafka topics
+sessions    the sessions, as their owners would have them
+queues      the queues of DEVICEs, APPLICATIONs and share groups
+saving      `sluicemq backup`
+target      checks and prepares the cluster that is restored to
+restoring   `sluicemq restore`
+"""

@@ -1,0 +1,88 @@
+"""Bounded reads of a cluster's Kafka topics, and the records that are copied as they are."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+
+from admin.backup.entries import Message
+from contracts import retained_record
+from contracts.consumer_groups import intake_group
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import KafkaConnection
+from kafkaio import Message as Record
+from kafkaio.batches import offset_of
+from kafkaio.inspection import Inspector
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError
+
+_SECONDS = 90.0  # without progress; the open transaction of a killed node blocks a read until Kafka aborts it
+
+
+class Logs:
+    """Methods block, and raise `KafkaException` or `KafkaIOError`."""
+
+    def __init__(self, kafka: KafkaConnection, topics: KafkaTopics, inspector: Inspector) -> None:
+        self.kafka, self.topics, self.inspector = kafka, topics, inspector
+        self.offsets = Offsets(kafka, committed=False)
+        self.ranges = RangeReader(kafka, timeout=_SECONDS)
+        self.existing = set(inspector.names(f"{topics.prefix}."))
+
+    def ends(self, topic: str) -> dict[int, int]:
+        """By partition; empty for a missing topic."""
+        return self.offsets.ends(topic) if topic in self.existing else {}
+
+    def committed(self, group: str, topic: str) -> dict[int, tuple[int, str]]:
+        """A consumer group's offsets and their metadata, by partition."""
+        offsets = (found for one in self.inspector.groups([group]) for found in one.offsets.items())
+        return {partition: offset for (name, partition), offset in offsets if name == topic}
+
+    def retention(self, topic: str) -> dict[str, str]:
+        """A topic's own `retention.*` settings."""
+        states = self.inspector.describe(self.existing & {topic}).values()
+        return {
+            name: value
+            for one in states
+            for name, value in one.config.items()
+            if name.startswith("retention.")
+        }
+
+    def inbox(self) -> Iterator[Message]:
+        """The messages that no coordinator has taken."""
+        topic = self.topics.inbox
+        taken = self.committed(intake_group(self.topics.prefix), topic)
+        for partition, end in self.ends(topic).items():
+            for record in self.ranges.records(topic, partition, taken.get(partition, (0, ""))[0], end):
+                yield Message(record.key(), record.value(), record_headers(record))
+
+    def delayed(self) -> Iterator[Message]:
+        """The messages that are not published yet."""
+        for record in self._current(self.topics.delayed, lambda _: (0, 0)):
+            if record.value() is not None:
+                yield Message(record.key(), record.value(), record_headers(record))
+
+    def retained(self) -> Iterator[Message]:
+        """The retained messages, without the broker's own."""
+        for record in self._current(self.topics.retained, _source):
+            if record.value() and not (record.key() or b"").startswith(b"$SYS/"):
+                yield Message(record.key(), record.value(), record_headers(record)[:-2])
+
+    def _current(self, topic: str, source: Callable[[Record], tuple[int, int]]) -> Iterator[Record]:
+        """Each key's last record, unless an earlier one has a later `source`. Only the keys are kept in memory."""
+        for partition, end in self.ends(topic).items():
+            current: dict[bytes | None, tuple[int, int, int]] = {}
+            for record in self.ranges.records(topic, partition, 0, end):
+                with suppress(RecordError):  # as the coordinators do
+                    found, known = source(record), current.get(record.key())
+                    if known is None or known[0] != found[0] or known[1] <= found[1]:
+                        current[record.key()] = *found, offset_of(record)
+            wanted = {offset for *_, offset in current.values()}
+            records = self.ranges.records(topic, partition, min(wanted, default=end), end)
+            yield from (record for record in records if offset_of(record) in wanted)
+
+
+def _source(record: Record) -> tuple[int, int]:
+    retained = retained_record.decode(record.key(), record.value(), record_headers(record))
+    return retained.partition, retained.offset

@@ -1,0 +1,101 @@
+"""Checks that a cluster is empty, creates its topics, and keeps nodes from starting until a restore is complete."""
+
+from __future__ import annotations
+
+from admin.backup.folder import Manifest, Notify
+from admin.cluster.states import ALIVE, StateView
+from admin.errors import AdminError
+from admin.kafka_topics import TopicAdministration
+from admin.topic_audit import DEFAULT_PARTITIONS, shared_topics
+from admin.topic_ordering import establish_rules
+from contracts.cluster_settings import RESTORE, RecordedSetting
+from contracts.kafka_topics import KafkaTopics
+from contracts.ordering import OrderingRules
+from identity.database import Database
+from identity.dump import is_unused
+from kafkaio.agreement import Agreement
+from kafkaio.offsets import Offsets
+from kafkaio.record_limits import check_packet_limit
+from kafkaio.settings_log import SettingsLog
+from stores.port import Store
+from stores.store_id import IdentifiedStore
+
+_AUTHOR = "`sluicemq restore`"
+
+
+class Target:
+    """The cluster that a backup is restored to."""
+
+    def __init__(self, administration: TopicAdministration, topics: KafkaTopics, manifest: Manifest) -> None:
+        self._administration, self._topics, self._manifest = administration, topics, manifest
+        self.kafka = administration.admin.connection
+        self._log = SettingsLog(self.kafka, topics)
+        self._found = administration.states(topics)
+        marker = self._log.read().settings.get(RESTORE) if topics.states in self._found else None
+        self._interrupted = marker.value if marker else ""
+        """The id of the backup whose restore has not finished."""
+
+    @property
+    def is_repeated(self) -> bool:
+        """Whether an earlier attempt has written to it."""
+        return bool(self._interrupted)
+
+    def check(self, partitions: int | None, store: Store | None, database: Database | None) -> None:
+        """Raise `AdminError` unless it is empty, or holds only an interrupted restore of this backup."""
+        topics, found = self._topics, self._found
+        where = f"The cluster with the prefix {topics.prefix} at {self.kafka}"
+        if self._interrupted not in ("", self._manifest.id):
+            raise AdminError(
+                f"{where} has a part of another backup: restore that, or use another --topic-prefix."
+            )
+        view = StateView.of(self._log.reports())
+        if any(seen.liveness == ALIVE for _, seen in (*view.gateways(), *view.routers(), *view.sinks())):
+            raise AdminError(f"{where} is in use: stop its components, or use another --topic-prefix.")
+        publishes = found.get(topics.publishes)
+        if publishes and partitions not in (None, publishes.partitions):
+            raise AdminError(
+                f"{topics.publishes} has {publishes.partitions} partitions, not {partitions}:"
+                " use another --topic-prefix."
+            )
+        if self.is_repeated:
+            return
+        used = [
+            (name, number)
+            for name, one in found.items()
+            if name != topics.states
+            for number in range(one.partitions)
+        ]
+        if used and any(Offsets(self.kafka, committed=False).ends_of(used).values()):
+            raise AdminError(
+                f"{where} is in use, because its topics have records: use another --topic-prefix."
+            )
+        if store is not None and (IdentifiedStore(store, "").read_id() or store.partition_position(0)):
+            raise AdminError(
+                "The session store is in use: give an empty one, or for Redis another --topic-prefix."
+            )
+        if database is not None and not is_unused(database):
+            raise AdminError(
+                "The identity database is in use: give an empty one, or keep it with --database ''."
+            )
+
+    def begin(self, partitions: int | None, replication: int, notify: Notify) -> OrderingRules:
+        """Create the missing topics, and mark the cluster as incomplete. Returns its ordering rules."""
+        administration, topics, manifest = self._administration, self._topics, self._manifest
+        saved = OrderingRules(tuple(manifest.ordering_rules))
+        establish_rules(administration, topics, None if self._found else saved, replication)
+        wanted = shared_topics(topics, self._found, partitions or DEFAULT_PARTITIONS)
+        administration.create([one for one in wanted if one.name == topics.states], replication)
+        agreement = Agreement(self._log.read())
+        for name, value in {RESTORE: manifest.id, **manifest.settings}.items():
+            agreement.change(RecordedSetting(name, value, _AUTHOR))
+        administration.create(wanted, replication, manifest.max_packet_size)
+        check_packet_limit(self.kafka, topics, manifest.max_packet_size)
+        if self._log.rules != saved:
+            notify(
+                f"Warning: this cluster keeps its ordering rules '{self._log.rules}'; the saved one had '{saved}'."
+            )
+        return self._log.rules
+
+    def finish(self) -> None:
+        """Let nodes start."""
+        Agreement(self._log.read()).change(RecordedSetting(RESTORE, "", _AUTHOR))

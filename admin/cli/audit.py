@@ -1,0 +1,36 @@
+"""`sluicemq audit`: list the audit trail."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
+import typer
+
+from admin.cli.cells import plain, point_in_time
+from admin.cli.identity_database import DatabaseUrl, identity_database
+from admin.cli.listing import AsJson, Limit, Listing, Search
+from admin.formatting import assignments
+
+if TYPE_CHECKING:
+    from identity.audit import AuditEntry
+
+app = typer.Typer(help="Show administrators' logins and changes.", no_args_is_help=True)
+
+
+@app.command("list")
+def list_entries(
+    database: DatabaseUrl, search: Search = "", limit: Limit = None, as_json: AsJson = False
+) -> None:
+    """List the audit trail, newest first."""
+    listing: Listing[AuditEntry] = Listing(
+        ("when", "who", "through", "from", "action", "details"),
+        lambda one: (
+            point_in_time(one.at_ms),
+            *map(plain, (one.user, one.source, one.address, one.action, assignments(one.details))),
+        ),
+        asdict,
+        "Nothing has been recorded.",
+    )
+    with identity_database(database) as stored:
+        listing.print(stored.audit.entries(), search, limit, as_json=as_json)

@@ -1,0 +1,122 @@
+"""`sluicemq backup` and `sluicemq restore`."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from admin.backup import folder, restoring, saving
+from admin.backup.folder import Manifest
+from admin.cli.console import notify, out
+from admin.cli.identity_database import OptionalDatabaseUrl, plain_errors
+from admin.cli.kafka_options import KafkaConfig, KafkaServers, TopicPrefix, checked_connection, topic_names
+from admin.errors import AdminError, UsageError
+from admin.formatting import counted
+from admin.kafka_topics import AUTOMATIC
+from admin.topic_audit import DEFAULT_PARTITIONS
+from identity.database import Database, open_database
+from sluicemq.formats.message_topics import DEFAULT_PREFIX
+from stores import StoreError, StoreUrlError, open_store
+from stores.port import Store
+
+Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The backup's folder.", show_default=False)]
+StoreUrl = Annotated[
+    str | None,
+    typer.Option("--store", envvar="SLUICEMQ_STORE", help="URL of the session store.", show_default=False),
+]
+
+
+def backup(
+    directory: Folder,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    store: StoreUrl = None,
+    database: OptionalDatabaseUrl = None,
+    router_timeout: Annotated[
+        float, typer.Option(min=0, help="Seconds to wait until the router has caught up; 0 does not wait.")
+    ] = 120.0,
+) -> None:
+    """Save the sessions with their queues, the retained and delayed messages, and the identity database.
+
+    It runs beside traffic. With the gateways stopped and the router running, the copy is exact.
+    """
+    topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
+    if (
+        database
+        and database.startswith("sqlite:///")
+        and not Path(database.removeprefix("sqlite:///")).exists()
+    ):
+        raise UsageError("The identity database's file does not exist: correct --database.")
+    with _opened(store, topics.prefix, database) as (sessions, identity):
+        manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)
+    exactness = "exact" if manifest.is_exact else "not exact: see docs/backup.md"
+    out.print(f"Saved {_summary(manifest)}. The copy is {exactness}.")
+    if not database:
+        notify("Warning: credentials and users are not saved, because no --database was given.")
+
+
+def restore(
+    directory: Folder,
+    kafka: KafkaServers = None,
+    kafka_config: KafkaConfig = None,
+    topic_prefix: TopicPrefix = DEFAULT_PREFIX,
+    store: StoreUrl = None,
+    database: OptionalDatabaseUrl = None,
+    partitions: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            help="Partitions of tbmq.msg.all. For other counts, run `sluicemq topics create` first.",
+            show_default=f"the current count; {DEFAULT_PARTITIONS} for a new cluster",
+        ),
+    ] = None,
+    replication_factor: Annotated[
+        int | None,
+        typer.Option(min=1, help="Replicas of each partition.", show_default="as for `topics create`"),
+    ] = None,
+) -> None:
+    """Fill an empty cluster from a backup. After an interruption, run it again; until then, no node starts."""
+    topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
+    with _opened(store, topics.prefix, database) as (sessions, identity):
+        replication = replication_factor or AUTOMATIC
+        manifest = restoring.restore(
+            directory, connection, topics, sessions, identity, partitions, replication, notify
+        )
+    out.print(f"Restored {_summary(manifest)}.")
+    if bool(database) != (folder.IDENTITY in manifest.files):
+        why = "the backup has none" if database else "no --database was given"
+        notify(f"Warning: credentials and users are not restored, because {why}.")
+
+
+@contextmanager
+def _opened(
+    store: str | None, prefix: str, database: str | None
+) -> Iterator[tuple[Store | None, Database | None]]:
+    try:
+        with plain_errors(), ExitStack() as stack:
+            yield (
+                stack.enter_context(closing(open_store(store, prefix=prefix))) if store else None,
+                stack.enter_context(closing(open_database(database))) if database else None,
+            )
+    except StoreUrlError as error:
+        raise UsageError(f"{error}.") from error
+    except StoreError as error:
+        raise AdminError(f"{error}.") from error
+
+
+def _summary(manifest: Manifest) -> str:
+    counts = defaultdict(Counter[str], {part: Counter(file.counts) for part, file in manifest.files.items()})
+    numbers = {
+        "session": counts[folder.SESSIONS]["session"],
+        "queued message": counts[folder.SESSIONS]["queued"] + counts[folder.INBOX]["message"],
+        "parked message": counts[folder.GROUPS]["queued"],
+        "retained message": counts[folder.RETAINED]["message"],
+        "delayed message": counts[folder.DELAYED]["message"],
+    }
+    return ", ".join(counted(number, what) for what, number in numbers.items())

@@ -1,0 +1,82 @@
+"""Drains a running node, and removes a stopped one."""
+
+from __future__ import annotations
+
+from admin.clients.errors import ConflictError, NotFoundError, RejectedError
+from admin.clients.writing import Writer
+from admin.cluster.states import ALIVE, StateView
+from admin.cluster.uplinks import edge_record, unforwarded_records
+from admin.formatting import counted
+from admin.kafka_errors import admin_errors
+from admin.kafka_topics import topic_administration
+from contracts import drain_record
+from contracts.drain_record import DrainWanted
+from contracts.kafka_topics import KafkaTopics
+from contracts.state_record import COORDINATOR, gateway_key
+from kafkaio import Kafka
+from sluicemq.formats.errors import ContractError
+
+
+def drain_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str, rate: float | None) -> None:
+    """Ask a node to disconnect `rate` clients a second; None cancels that. Its next report shows the effect.
+
+    Raises:
+        NotFoundError, ConflictError: It is unknown, or cannot be drained.
+        AdminError: Kafka failed.
+    """
+    state, seen = next(((state, seen) for state, seen in view.gateways() if state.node == node), (None, None))
+    if state is None or seen is None:
+        known = ", ".join(state.node for state, _ in view.gateways())
+        raise NotFoundError(f"there is no node {node!r}; known nodes: {known or 'none'}")
+    if seen.liveness != ALIVE:
+        raise ConflictError(f"{node} is not running, or cannot reach Kafka")
+    if state.role == COORDINATOR:
+        raise ConflictError(f"{node} is a coordinator and has no clients: just stop it")
+    if state.drain_rate is None:
+        raise ConflictError(f"{node} runs a release that cannot drain: stop it instead")
+    with admin_errors():
+        Writer(kafka).write(
+            topics.disconnects(node), *drain_record.encode(DrainWanted(state.boot, rate or 0.0))
+        )
+
+
+def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -> list[str]:
+    """Delete a stopped node's topics and its entry in the node list; returns the topics.
+
+    Raises:
+        NotFoundError, ConflictError, RejectedError: It is unknown, running, or has messages that would be lost.
+        AdminError: Kafka failed.
+    """
+    try:
+        names = {topic.name for topic in topics.of_edge(node)}
+    except ContractError as error:
+        raise RejectedError(str(error)) from None
+    reports = [(state, seen) for state, seen in view.gateways() if state.node == node]
+    for state, seen in reports:
+        if seen.liveness == ALIVE:
+            raise ConflictError(f"{node} is running: drain and stop it first")
+        if state.spool and state.spool.records:
+            raise ConflictError(
+                f"{node} last had {counted(state.spool.records, 'acknowledged message')} in its spool: start it until"
+                " they are forwarded. If its disk is lost, forget the node in the console or the API first"
+            )
+    writer = Writer(kafka)
+    with admin_errors(), topic_administration(kafka) as administration:
+        existing = set(administration.admin.names(f"{topics.prefix}."))
+        if not reports and not names & existing:
+            raise NotFoundError(f"there is no node {node!r}")
+        if topics.uplink(node) in existing:
+            if waiting := unforwarded_records(kafka, topics, node):
+                raise ConflictError(
+                    f"{topics.uplink(node)} has {counted(waiting, 'record')} with acknowledged messages that are not"
+                    " forwarded: run a coordinator or a combined gateway, and try again"
+                )
+            if edge_record(kafka, topics, node)[1].lease_ms:
+                raise ConflictError(
+                    f"the edge {node} still has its lease: try again when a coordinator has ended it"
+                )
+        deleted = administration.admin.delete(sorted(names & existing))
+        if topics.edges in existing and (partition := edge_record(kafka, topics, node)[0]) is not None:
+            writer.write(topics.edges, node.encode(), None, partition=partition)
+        writer.write(topics.states, gateway_key(node), None)
+    return deleted

@@ -1,0 +1,104 @@
+"""The audit trail: administrators' logins, and what they changed. Callers must pass no secret."""
+
+from __future__ import annotations
+
+import json
+import re
+import secrets
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from sqlalchemy import ColumnElement, delete, func, or_, select
+
+from identity.database import BATCH_ROWS, Database
+from identity.models import AuditRow
+
+DEFAULT_DAYS = 365.0
+CLI, API, CONSOLE = "cli", "api", "console"
+_LONGEST = 1_000
+"""Characters of one value."""
+_MOST_ITEMS = 100
+_URL = re.compile(r"(?s)(\w+://)(?:.*@)?([^?]*).*")
+
+
+@dataclass(frozen=True, slots=True)
+class AuditEntry:
+    """One login or change."""
+
+    at_ms: int
+    user: str
+    """An administration user, or for a command the operating system's user."""
+    source: str
+    """`cli`, `api` or `console`."""
+    address: str
+    """The caller's IP address, or for a command its host name."""
+    action: str
+    """A command, or an HTTP method and route."""
+    details: dict[str, Any]
+
+
+class AuditTrail:
+    """Blocking. Every method raises `DatabaseUnavailableError` if the database is unavailable."""
+
+    def __init__(self, database: Database, days: float = DEFAULT_DAYS) -> None:
+        """Each entry is kept for the `days` of its writer, so a forgotten setting deletes no others early."""
+        self._database, self._retention_ms = database, round(days * 86_400_000)
+
+    def record(self, user: str, source: str, address: str, action: str, details: Mapping[str, Any]) -> None:
+        """Add an entry, and delete the expired ones."""
+        now_ms = self._database.now_ms()
+        row = AuditRow(
+            id=f"{time.time_ns():020}{secrets.token_hex(6)}",
+            at=now_ms,
+            expires_at=now_ms + self._retention_ms,
+            user_name=_storable(user),
+            source=source,
+            address=_storable(address),
+            action=action,
+            details=json.dumps(_bounded(details), ensure_ascii=False),
+        )
+        with self._database.writing() as session:
+            session.execute(delete(AuditRow).where(AuditRow.expires_at <= now_ms))
+            session.add(row)
+
+    def count(self, search: str = "") -> int:
+        """The number of entries that contain a text."""
+        with self._database.reading() as session:
+            return session.scalars(
+                select(func.count()).select_from(AuditRow).where(self._matching(search))
+            ).one()
+
+    def entries(self, search: str = "", offset: int = 0, limit: int | None = None) -> Iterator[AuditEntry]:
+        """The entries that contain a text, newest first."""
+        newest = select(AuditRow).where(self._matching(search)).order_by(AuditRow.id.desc())
+        with self._database.reading() as session:
+            for row in session.scalars(
+                newest.offset(offset).limit(limit).execution_options(yield_per=BATCH_ROWS)
+            ):
+                yield AuditEntry(
+                    row.at, row.user_name, row.source, row.address, row.action, json.loads(row.details)
+                )
+
+    def _matching(self, search: str) -> ColumnElement[bool]:
+        columns = (AuditRow.user_name, AuditRow.address, AuditRow.action, AuditRow.details)
+        contains = or_(*(column.icontains(_storable(search), autoescape=True) for column in columns))
+        return (AuditRow.expires_at > self._database.now_ms()) & contains
+
+
+def _bounded(value: Any) -> Any:
+    """A value for JSON, of limited size. A URL loses its login and its options, where secrets may be."""
+    if isinstance(value, Mapping):
+        return {_storable(str(name)): _bounded(one) for name, one in list(value.items())[:_MOST_ITEMS]}
+    if isinstance(value, list | tuple):
+        return [_bounded(one) for one in value[:_MOST_ITEMS]]
+    if value is None or isinstance(value, bool | int):
+        return value
+    return _storable(_URL.sub(r"\1\2", str(value)))
+
+
+def _storable(text: str) -> str:
+    # PostgreSQL rejects U+0000, and no database accepts invalid UTF-8.
+    plain = text.replace("\0", "�").encode(errors="replace").decode()
+    return plain if len(plain) <= _LONGEST else plain[: _LONGEST - 1] + "…"
