@@ -6,10 +6,13 @@ import re
 import shutil
 import subprocess
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 
 import pytest
 
+from admin.backup import folder
+from admin.backup.entries import Queued
 from admin.stack.gateway import MqttAddress
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import new_admin
@@ -43,6 +46,22 @@ async def publish(address, payloads):
     await publisher.client.disconnect()
 
 
+async def check_a_live_backup(terminal, stack, address):
+    """It has all that was acknowledged before it began, and no gap in what came later."""
+    await subscribed(address, "live", "live")
+    publisher, numbers = await Peer.connect(address), count()
+    await asyncio.gather(*(publisher.publish("live", str(next(numbers))) for _ in range(1_000)))
+    command = f"sluicemq backup live --kafka {stack['kafka']} --store {stack['store']}"
+    saving = asyncio.create_task(asyncio.to_thread(terminal.run, ["bash", "-ec"], command))
+    while not saving.done():
+        await publisher.publish("live", str(next(numbers)))
+    assert "not exact" in " ".join(saving.result().split())
+    await publisher.client.disconnect()
+    entries = folder.Reader(terminal.folder / "live", print).entries(folder.SESSIONS)
+    found = [int(one.payload) for one in entries if isinstance(one, Queued) and one.topic == "live"]
+    assert found == list(range(max(len(found), 1_000)))
+
+
 async def test_the_guide(tmp_path, secured_cluster, unique):
     without_gateways, backup, restore, grown = re.findall(r"```sh\n(.*?)```", GUIDE, re.DOTALL)
     terminal, topics = Terminal(tmp_path), KafkaTopics(unique("grown"))
@@ -60,6 +79,7 @@ async def test_the_guide(tmp_path, secured_cluster, unique):
         async with device(address, "lamp", V5, receive_maximum=1) as client:
             assert await client.take(100) == before[:100]
             await client.leave()
+        await check_a_live_backup(terminal, stack, address)
     with up(terminal, without_gateways) as stack:
         terminal.environment |= {"KAFKA": stack["kafka"], "STORE": stack["store"]}
         assert "The copy is exact" in " ".join(terminal.run(["bash", "-ec"], backup).split())

@@ -1,10 +1,14 @@
 """A gateway that must not run, or cannot work, exits or reports it (I16)."""
 
 import asyncio
+import os
+import subprocess
 import sys
 
 import pytest
 
+from admin.stack.gateway import LISTENING, MqttAddress, gateway_part
+from admin.stack.ports import LOOPBACK, free_ports
 from contracts import state_record
 from coordinator.errors import DuplicateNodeError
 from coordinator.shares.dispatcher import Dispatcher
@@ -17,6 +21,7 @@ from telemetry.node import component_health
 from telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
+from tests.live.raw import raw_connection
 
 pytestmark = [pytest.mark.live, pytest.mark.system]
 
@@ -88,3 +93,23 @@ async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(clus
     await eventually(is_reported, "the state record")
     assert "injected" in observed.ready.failures()["shares"].reason
     assert not observed.live.failures()
+
+
+async def test_sigterm_drains_the_clients_first(cluster):
+    address = MqttAddress("gw1", LOOPBACK, *free_ports(1))
+    settings = {"TB_KAFKA_TOPIC_PREFIX": cluster.topics.prefix, "SLUICEMQ_DRAIN_SEC": "600"}
+    part = gateway_part(address, cluster.kafka, settings=settings)
+    process = await asyncio.create_subprocess_exec(
+        *part.command, env=os.environ | part.environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
+    try:
+        while LISTENING not in (line := (await process.stdout.readline()).decode()):
+            assert line, "the gateway has exited"
+        async with raw_connection(address, 5) as raw:
+            process.terminate()
+            assert (await raw.until_end())[2] == 0x9C
+        await asyncio.wait_for(process.communicate(), 90)
+    finally:
+        if process.returncode is None:
+            process.kill()
+    assert process.returncode == 0

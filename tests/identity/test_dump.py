@@ -1,0 +1,44 @@
+"""Copying the identity database between kinds of servers."""
+
+import json
+
+import pytest
+
+from identity.audit import CLI, AuditTrail
+from identity.database import BATCH_ROWS
+from identity.dump import dump_rows, is_unused, load_rows
+from identity.errors import InvalidError
+from identity.logins import Logins
+from identity.users import Users
+
+PASSWORD = "a-long-password"
+
+
+def saved(database):
+    return json.loads(json.dumps(list(dump_rows(database))))
+
+
+def test_a_copy_is_whole_and_can_be_added_to(database, both):
+    Users(database).add("änn", PASSWORD)
+    token = Logins(database).open("änn", 3_600, "ci")
+    AuditTrail(database).record("änn", CLI, "host", "users add", {"name": "100% \0 😀"})
+    rows = saved(database)
+    [entry] = (values for table, values in rows if table == "audit_entry")
+    rows += [["audit_entry", entry | {"id": f"{number:032}"}] for number in range(BATCH_ROWS + 1)]
+    assert (is_unused(database), is_unused(both)) == (False, True)
+
+    for _ in range(2):
+        load_rows(both, rows)
+    assert sorted(saved(both), key=str) == sorted(rows, key=str)
+    assert Users(both).authenticate("änn", PASSWORD)
+    assert Logins(both).find(token).user == "änn"
+    assert [AuditTrail(both).count(text) for text in ("100% ", "1%😀")] == [BATCH_ROWS + 2, 0]
+    Users(both).add("bob", PASSWORD)
+    assert Users(both).count() == 2
+
+
+def test_rows_of_a_newer_schema_change_nothing(database):
+    Users(database).add("ann", PASSWORD)
+    with pytest.raises(InvalidError, match="upgrade"):
+        load_rows(database, [("admin_user", {"new_column": 1})])
+    assert Users(database).count() == 1
