@@ -29,6 +29,7 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "roaming", "application"
 """Client ids of the persistent sessions."""
+_SINK_SECONDS = 600.0
 
 
 def demo(
@@ -48,7 +49,8 @@ def demo(
     edge publish the hourly temperatures of Seattle and San Francisco at QoS 2. Nine subscribers (an exact filter, `+`
     and `#`, each at QoS 0, 1 and 2) are on the first gateway. Two more have persistent sessions: a DEVICE goes offline,
     moves between the gateways and loses one to `kill -9`; an APPLICATION is stopped and resumes on the edge.
-    Exit status 1 if a message was lost, late, duplicated or altered.
+    It reports the latency of normal operation and the pause after the kill separately. Exit status 1 if a message was
+    lost, late, duplicated or altered.
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, with topics of its own that it deletes at the end.
     """
@@ -93,9 +95,11 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     """Replay and print the results; return whether all checks passed."""
     # Imported late, so that --help stays fast.
     from admin.demo.replay import RoamingScript, deliveries_of, replay
-    from admin.demo.report import closing_line, closing_table, shown_progress
+    from admin.demo.report import closing_line, closing_table, pause_line, shown_progress
     from admin.demo.roaming import Stage
 
+    notify("Waiting for the sink, whose start would slow the replay")
+    stack.wait_ready("sink", _SINK_SECONDS)
     gw1, gw2, edge = stack.mqtt
     out.print(
         f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} per second:"
@@ -135,5 +139,6 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     with shown_progress(out, len(readings), total) as progress:
         outcome = asyncio.run(replay(readings, rate, edge, gw1, progress, scripts))
     out.print(closing_table(outcome))
+    out.print(pause_line(outcome))
     out.print(closing_line(outcome), style="green" if outcome.holds else "bold red")
     return outcome.holds

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -11,7 +12,7 @@ from typing import Any
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
-from admin.demo.verdict import Arrival, Sent, Verdict, judge
+from admin.demo.verdict import Arrival, Sent, Verdict, judge, longest_pause
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
@@ -80,6 +81,8 @@ class Outcome:
     """Publishes that the gateway acknowledged."""
     seconds: float
     """From the first message to the last arrival."""
+    pauses: tuple[float, float] | None = None
+    """After a gateway's kill, the most seconds without a delivery: to its own client, and to the fixed subscribers."""
 
     @property
     def holds(self) -> bool:
@@ -146,10 +149,27 @@ async def replay(
     acknowledged = sum(not future.result() for future in done)
     progress(len(sent), acknowledged, _delivered(subscribers))
     last_at = max((subscriber.last_at for subscriber in subscribers), default=began_at)
+    seconds = last_at - (sent[0].at if sent else began_at)
+    verdicts, pauses = _evaluate(subscribers, roamers, sent)
+    return Outcome(verdicts, len(sent), acknowledged, seconds, pauses)
+
+
+def _evaluate(
+    subscribers: Sequence[Subscriber], roamers: Sequence[RoamingClient], sent: Sequence[Sent]
+) -> tuple[list[Verdict], tuple[float, float] | None]:
+    """The verdicts and the pauses. The last subscribers are those of the roaming clients."""
+    killed_at = min((roamer.killed_at for roamer in roamers), default=math.inf)
+    fixed = subscribers[: len(subscribers) - len(roamers)]
+    left_at = [math.inf] * len(fixed) + [roamer.left_at for roamer in roamers]
     verdicts = [
-        replace(judge(each.filter, each.qos, sent, each.arrivals), note=each.note) for each in subscribers
+        replace(judge(each.filter, each.qos, sent, each.arrivals, min(at, killed_at)), note=each.note)
+        for each, at in zip(subscribers, left_at, strict=True)
     ]
-    return Outcome(verdicts, len(sent), acknowledged, last_at - (sent[0].at if sent else began_at))
+    for each, roamer in zip(subscribers[len(fixed) :], roamers, strict=True):
+        if roamer.killed_at < math.inf:
+            others = max(longest_pause(one.arrivals, killed_at) for one in fixed)
+            return verdicts, (longest_pause(each.arrivals, killed_at), others)
+    return verdicts, None
 
 
 def deliveries_of(readings: Sequence[Reading], roamers: int = 0) -> int:

@@ -69,6 +69,7 @@ def closing_table(outcome: Outcome) -> Table:
         Column("p50 ms", **right),  # type: ignore[arg-type]
         Column("p99 ms", **right),  # type: ignore[arg-type]
         title="Every delivery, checked",
+        caption="Latency is that of normal operation: before the kill, and before a client first goes offline.",
     )
     for verdict in outcome.verdicts:
         table.add_row(*_cells(verdict), style=None if verdict.holds else "bold red")
@@ -85,6 +86,17 @@ def _cells(verdict: Verdict) -> tuple[str, ...]:
         f"{verdict.wrong:,} wrong" if verdict.wrong else "intact",
         f"{1000 * verdict.latency(0.5):,.1f}",
         f"{1000 * verdict.latency(0.99):,.1f}",
+    )
+
+
+def pause_line(outcome: Outcome) -> str:
+    """What the kill of a gateway cost; empty if there was none."""
+    if outcome.pauses is None:
+        return ""
+    own, others = outcome.pauses
+    return (
+        f"After the kill, deliveries paused for {own:.1f} s at that gateway's client,"
+        f" and for up to {others:.1f} s at the other subscribers."
     )
 
 

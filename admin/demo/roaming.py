@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import math
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -61,6 +63,8 @@ class RoamingClient:
     def __init__(self, name: str, filter: str, qos: int, on_message: OnMessage) -> None:
         self.client: Client | None = None
         """The current connection, if any."""
+        self.left_at = self.killed_at = math.inf
+        """When its first stage began, and when its gateway was killed, by `time.perf_counter`."""
         self._packet = Connect(
             name,
             ProtocolVersion.V5,
@@ -84,9 +88,10 @@ class RoamingClient:
         for stage in stages:
             await milestones.reached(stage.published)
             report(stage.description)
-            client = self.client
+            client, self.left_at = self.client, min(self.left_at, time.perf_counter())
             if client is not None:
                 if stage.first:
+                    self.killed_at = time.perf_counter()
                     stage.first()
                 else:
                     client.drop()

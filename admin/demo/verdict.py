@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from sluicemq.formats.topics import matches
 
@@ -46,7 +47,7 @@ class Verdict:
     wrong: int
     """Deliveries with an unexpected topic, payload or QoS."""
     latencies: Sequence[float] = field(default=(), repr=False)
-    """Seconds from publishing to the first arrival, in ascending order."""
+    """Seconds from publishing to the first arrival, in normal operation; ascending."""
     note: str = ""
     """A label for the subscriber in the result table."""
 
@@ -67,7 +68,9 @@ class Verdict:
         return self.latencies[max(0, math.ceil(quantile * len(self.latencies)) - 1)]
 
 
-def judge(filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arrival]) -> Verdict:
+def judge(
+    filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arrival], normal_until: float = math.inf
+) -> Verdict:
     """Compare one subscriber's received messages with those published.
 
     Args:
@@ -75,6 +78,7 @@ def judge(filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arriva
         qos: The expected QoS of every delivery.
         sent: All messages in publish order, matching or not. Payloads must be unique within a topic.
         arrivals: The received messages in order of arrival.
+        normal_until: When the subscriber was first disturbed. The latency of later arrivals is left out.
     """
     wanted = _numbered(filter, sent)
     highest: dict[str, int] = {}
@@ -91,10 +95,17 @@ def judge(filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arriva
             duplicates += 1
             continue
         seen.add((arrival.topic, number))
-        latencies.append(arrival.at - sent_at)
+        if arrival.at <= normal_until:
+            latencies.append(arrival.at - sent_at)
         late += number < highest.get(arrival.topic, -1)
         highest[arrival.topic] = max(number, highest.get(arrival.topic, -1))
     return Verdict(filter, qos, len(wanted), len(seen), duplicates, late, wrong, sorted(latencies))
+
+
+def longest_pause(arrivals: Iterable[Arrival], since: float) -> float:
+    """The most seconds without an arrival, from this time to the last one."""
+    times = [since, *(arrival.at for arrival in arrivals if arrival.at > since)]
+    return max((later - earlier for earlier, later in pairwise(times)), default=0.0)
 
 
 def _numbered(filter: str, sent: Iterable[Sent]) -> Mapping[tuple[str, bytes], tuple[int, float]]:

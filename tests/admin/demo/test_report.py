@@ -8,7 +8,7 @@ from dataclasses import replace
 from rich.console import Console
 
 from admin.demo.replay import Outcome
-from admin.demo.report import closing_line, closing_table, shown_progress
+from admin.demo.report import closing_line, closing_table, pause_line, shown_progress
 from admin.demo.verdict import Verdict
 
 GOOD = Verdict("a/+", 1, 1000, 1000, 0, 0, 0, (0.002, 0.0255))
@@ -28,6 +28,13 @@ def test_report_of_a_successful_run() -> None:
     text = rendered(GOOD)
     assert "1,000 of 1,000 │ kept  │          0 │ intact  │    2.0 │   25.5" in text
     assert "All checks passed: 1,000 messages published and acknowledged, 1,000 deliveries in 5 s" in text
+
+
+def test_the_pauses_after_a_kill_have_their_own_line() -> None:
+    outcome = Outcome([GOOD], 1000, 1000, 5.0)
+    assert pause_line(outcome) == ""
+    line = pause_line(replace(outcome, pauses=(8.25, 0.31)))
+    assert "8.2 s at that gateway's client, and for up to 0.3 s at the other" in line
 
 
 def test_a_note_follows_the_filter() -> None:

@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from admin.demo.verdict import Arrival, Sent, Verdict, judge
+from admin.demo.verdict import Arrival, Sent, Verdict, judge, longest_pause
 
 SENT = [
     Sent(topic, f"{topic}{number}".encode(), at=float(number))
@@ -79,3 +79,13 @@ def test_latency() -> None:
     came = [Arrival("a/b", each.payload, 1, each.at + number) for number, each in enumerate(SENT[::2], 1)]
     found = verdict(came)
     assert (found.latency(0.5), found.latency(0.99), found.latency(1.0)) == (5.0, 10.0, 10.0)
+
+
+def test_a_pause_is_kept_apart_from_normal_latency() -> None:
+    came = [
+        *arrivals()[:6],
+        *(Arrival(one.topic, one.payload, 1, 20 + one.at / 100) for one in arrivals()[6:]),
+    ]
+    found = judge("a/b", 1, SENT, came, normal_until=6.0)
+    assert (found.holds, found.delivered, found.latency(1.0)) == (True, 10, 0.5)
+    assert longest_pause(came, since=6.0) == pytest.approx(14.065)
