@@ -20,7 +20,6 @@ from hypothesis import strategies as st
 
 import contracts
 from contracts import (
-    headers,
     publish_record,
     session_event,
     session_record,
@@ -30,14 +29,18 @@ from contracts import (
 from contracts.application_shares import EntityMarks
 from contracts.persisted_log import Repeats
 from contracts.routed_record import ROUTED_HEADERS
+from sluicemq import formats
+from sluicemq.formats import headers
 from sluicemq.formats.errors import RecordError
 from tests.contracts.test_session_event import ANSWERS, EVENTS
 
 MODULES = [
-    importlib.import_module(f"contracts.{one.name}") for one in pkgutil.iter_modules(contracts.__path__)
+    importlib.import_module(f"{package.__name__}.{one.name}")
+    for package in (contracts, formats)
+    for one in pkgutil.iter_modules(package.__path__)
 ]
 DECODERS: dict[str, Callable[..., Any]] = {
-    f"{module.__name__.removeprefix('contracts.')}.{name}": function
+    f"{module.__name__.rpartition('.')[2]}.{name}": function
     for module in MODULES
     for name, function in vars(module).items()
     if name.startswith("decode") and inspect.isfunction(function) and function.__module__ == module.__name__

@@ -40,7 +40,7 @@ def test_a_time_needs_its_zone() -> None:
 @pytest.mark.live
 def test_positions_resolve_to_offsets(broker: Broker) -> None:
     name = broker.topics.publishes
-    for at_ms in (1_000_000, 2_000_000, 3_000_000):
+    for at_ms in (1_700_000_001_000, 1_700_000_002_000, 1_700_000_003_000):
         broker.producer.produce(name, b"", b"k", partition=0, timestamp=at_ms)
     broker.flush()
     log = RouteLog(broker.bootstrap, name)
@@ -50,9 +50,9 @@ def test_positions_resolve_to_offsets(broker: Broker) -> None:
 
     assert offsets("earliest") == {0: 0, 1: 0}
     assert offsets("latest") == {0: 3, 1: 0}
-    assert offsets("2000000") == {0: 1, 1: 0}
-    assert offsets("2000001") == {0: 2, 1: 0}
-    assert offsets("9000000") == {0: 3, 1: 0}
+    assert offsets("1700000002000") == offsets("1700000002") == {0: 1, 1: 0}
+    assert offsets("1700000002001") == {0: 2, 1: 0}
+    assert offsets("1700000009000") == {0: 3, 1: 0}
     assert offsets(encode_offsets({0: 2, 1: 0})) == {0: 2, 1: 0}
     with pytest.raises(MomentError, match="for each of them"):
         offsets('{"0": 1}')
