@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 import secrets
 import time
@@ -93,7 +94,7 @@ def _bounded(value: Any) -> Any:
         return {_storable(str(name)): _bounded(one) for name, one in list(value.items())[:_MOST_ITEMS]}
     if isinstance(value, list | tuple):
         return [_bounded(one) for one in value[:_MOST_ITEMS]]
-    if value is None or isinstance(value, bool | int):
+    if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
         return value
     return _storable(_URL.sub(r"\1\2", str(value)))
 
