@@ -69,7 +69,8 @@ def closing_table(outcome: Outcome) -> Table:
         Column("p50 ms", **right),  # type: ignore[arg-type]
         Column("p99 ms", **right),  # type: ignore[arg-type]
         title="Every delivery, checked",
-        caption="Latency is that of normal operation: before the kill, and before a client first goes offline.",
+        caption="Latency is measured before the kill, and before a client first goes offline."
+        " The JVMs are still warming up then.",
     )
     for verdict in outcome.verdicts:
         table.add_row(*_cells(verdict), style=None if verdict.holds else "bold red")
