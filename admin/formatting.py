@@ -36,7 +36,7 @@ def ago(at_ms: int | None, now_ms: int) -> str:
     return f"{duration(apart)} ago" if apart > 0 else f"in {duration(-apart)}"
 
 
-def moment(at_ms: int | None) -> str:
+def timestamp(at_ms: int | None) -> str:
     """Format a timestamp in UTC, so that it is the same for every viewer."""
     if at_ms is None:
         return ""

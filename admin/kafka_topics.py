@@ -16,7 +16,7 @@ from contracts.record_sizes import (
 )
 from contracts.topic_overrides import TopicOverrides
 from kafkaio import Kafka
-from kafkaio.topic_admin import TopicAdmin, TopicState
+from kafkaio.admin.topic_admin import TopicAdmin, TopicState
 from kafkaio.topics import configured_overrides, create_topics
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 

@@ -21,7 +21,7 @@ from contracts.record_sizes import (
     sized_for,
 )
 from contracts.topic_overrides import TopicOverrides
-from kafkaio.topic_admin import TopicState
+from kafkaio.admin.topic_admin import TopicState
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 

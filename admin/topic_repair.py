@@ -9,7 +9,7 @@ from admin.errors import AdminError
 from admin.kafka_topics import Difference
 from admin.topic_audit import REPLICATION, TopicAudit, is_marker_retention
 from contracts.kafka_topics import MIN_IN_SYNC
-from kafkaio.topic_admin import Assignments, Broker, TopicAdmin
+from kafkaio.admin.topic_admin import Assignments, Broker, TopicAdmin
 
 _RETENTION = ("retention.ms", "delete.retention.ms", "min.compaction.lag.ms")
 

@@ -103,9 +103,11 @@ def describe_step(step: dict[str, Any]) -> str:
         case "queued":
             return f"{node}: waiting for the in-flight window of {client}{qos}"
         case "acknowledged":
-            refused = step.get("reason")
+            rejection = step.get("reason")
             return (
-                f"{node}: {client} " + (f"rejected it, {refused}" if refused else "acknowledged it") + packet
+                f"{node}: {client} "
+                + (f"rejected it, {rejection}" if rejection else "acknowledged it")
+                + packet
             )
         case "dropped":
             return f"{node}: not delivered to {client}: {step.get('reason')}"

@@ -25,7 +25,7 @@ from contracts.session_record import CONNECTED, OFFLINE, SessionRecord
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
 from identity.database import open_database
 from identity.logins import Logins
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.users import Users
 from kafkaio.clients import new_producer
 
@@ -111,7 +111,7 @@ def administration(kafka: str, prefix: str, folder: Path) -> Iterator[Administra
     try:
         users = Users(database)
         if users.count() == 0:
-            users.add("bench", "a-long-password", Role.ADMINISTRATOR)
+            users.add("bench", "a-long-password", UserRole.ADMINISTRATOR)
         token = Logins(database).open("bench", 3_600, f"bench-{time.time_ns()}")
     finally:
         database.close()

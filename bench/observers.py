@@ -24,7 +24,7 @@ from admin.stack.embedded import Stack
 from bench.load.process import ROOT, LoadError
 from bench.processes import tree
 from identity.database import open_database
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.users import Users
 
 SECONDS_BETWEEN = 1.0
@@ -137,7 +137,7 @@ def console_open(stack: Stack) -> Iterator[Console]:
     try:
         users = Users(database)
         if not users.count():
-            users.add(_USER, _PASSWORD, Role.ADMINISTRATOR)
+            users.add(_USER, _PASSWORD, UserRole.ADMINISTRATOR)
     finally:
         database.close()
     command = [sys.executable, "-m", "bench.visitor", stack.administration.url, _USER]

@@ -22,7 +22,7 @@ from routing.replay.run import ReplayRequest, run_replay
 from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
 from sluicemq.columns.messages import read_messages
-from sluicemq.formats.moments import encode_offsets
+from sluicemq.formats.positions import encode_offsets
 
 INTO = "bench-replayed"
 _SECONDS_BETWEEN = 1.0

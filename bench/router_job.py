@@ -20,10 +20,10 @@ from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.clients import new_producer
 from routing.job import join_shapes
-from routing.pipeline import Hooking, route
+from routing.pipeline import RouteHooks, route
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import MqttRoutes
-from routing.survey import survey_table
+from routing.supervision.survey import survey_table
 
 NODES = ("bench-a", "bench-b")
 """Each message goes to both."""
@@ -52,7 +52,7 @@ class Job:
         twice = F.explode(F.array(*(F.lit(self._topics.downlink(node)) for node in (COPY_NODE, NODES[0]))))
         return self._publishes().select(twice.alias("topic"), "key", "value", "headers")
 
-    def route(self, hooks: Hooking | None = None, offsets: Mapping[int, int] | None = None) -> DataFrame:
+    def route(self, hooks: RouteHooks | None = None, offsets: Mapping[int, int] | None = None) -> DataFrame:
         """The router's plan: a real-time stream from `offsets`, or by default the whole log in bounded batches."""
         snapshots = self._folder / "snapshots"
         shapes = survey_table(self._bootstrap, self._topics, snapshots).shapes

@@ -54,11 +54,11 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
             "delivery.report.only.error": True,
         },
     )
-    refused: list[KafkaError] = []
+    rejected: list[KafkaError] = []
 
     def written(error: KafkaError | None, _: Message) -> None:
         if error is not None:
-            refused.append(error)
+            rejected.append(error)
 
     count = 0
     for filter, node in routes:
@@ -77,8 +77,8 @@ def write_routes(bootstrap: str, topics: KafkaTopics, routes: Iterable[tuple[str
         count += 1
         if count % 1_000 == 0:
             producer.poll(0)
-    if producer.flush(60) or refused:
-        raise RuntimeError(f"Kafka did not accept all {count} routes: {refused[:1]}")
+    if producer.flush(60) or rejected:
+        raise RuntimeError(f"Kafka did not accept all {count} routes: {rejected[:1]}")
     return count
 
 

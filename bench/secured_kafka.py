@@ -20,9 +20,9 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from bench.certificates import write_certificates
 from kafkaio import KafkaConnection, KafkaException
-from kafkaio.acls import required_acls
+from kafkaio.admin.acls import required_acls
+from kafkaio.admin.python_admin import new_python_admin
 from kafkaio.clients import new_admin
-from kafkaio.python_admin import new_python_admin
 
 BROKERS = (1, 2, 3)
 ADMIN, USER = "admin", "sluicemq"
@@ -88,7 +88,9 @@ class SecuredKafka:
         for broker in brokers:
             command = broker_command(self._file(broker), 768, _QUICK_JIT, *self._java_options)
             self._running[broker] = Supervisor(self.folder / "logs")
-            self._running[broker].start(Part(f"kafka{broker}", command, marks=(STARTED,), stop_timeout=60))
+            self._running[broker].start(
+                Part(f"kafka{broker}", command, milestones=(STARTED,), stop_timeout=60)
+            )
         for broker in brokers:
             self._running[broker].wait_for(f"kafka{broker}", STARTED, 2 * SECONDS_TO_START)
 

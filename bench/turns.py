@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bench.load.process import Measured
-from bench.load.recording import Moment, between
+from bench.load.recording import LogPosition, between
 from bench.observers import Observer
 
 SETTLE = 1.0
@@ -85,11 +85,11 @@ class Look:
         return float(sum(used)) / float(self.seen["seconds"])
 
 
-def looks(begun_at: Sequence[float], moments: Sequence[Moment]) -> list[Look]:
+def looks(begun_at: Sequence[float], samples: Sequence[LogPosition]) -> list[Look]:
     """The observed turns that the recording covers completely; raises `RuntimeError` if there are none."""
-    first, last = moments[0][0], moments[-1][0]
+    first, last = samples[0][0], samples[-1][0]
     turns = [
-        between(moments, at + SETTLE, at + SETTLE + COUNTED)
+        between(samples, at + SETTLE, at + SETTLE + COUNTED)
         if first <= at + SETTLE and at + SETTLE + COUNTED <= last
         else None
         for at in begun_at

@@ -76,7 +76,7 @@ def is_of_application_share(source_partition: int) -> bool:
 
 
 @dataclass
-class EntityMarks:
+class GroupDeduplication:
     """A group's deduplication offsets for one partition of a shared-subscription topic.
 
     With a single filter, `contracts.persisted_log.Repeats` reduces to the highest offset per source partition. It is
@@ -93,16 +93,16 @@ class EntityMarks:
         self.highest[source_partition] = source_offset
         return False
 
-    def copy(self) -> EntityMarks:
+    def copy(self) -> GroupDeduplication:
         """An independent copy."""
-        return EntityMarks(dict(self.highest))
+        return GroupDeduplication(dict(self.highest))
 
     def to_text(self) -> str:
         """`<source partition>:<offset>,…`, ascending."""
         return ",".join(f"{source}:{offset}" for source, offset in sorted(self.highest.items()))
 
     @classmethod
-    def from_text(cls, text: str) -> EntityMarks:
+    def from_text(cls, text: str) -> GroupDeduplication:
         """Read what `to_text` wrote.
 
         Raises:
@@ -119,3 +119,7 @@ class EntityMarks:
 
 def _hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
+
+
+EntityMarks = GroupDeduplication
+"""Its name in earlier releases."""

@@ -145,7 +145,7 @@ class Position:
     """`Repeats.to_json()` at that offset."""
 
 
-class Backlog(Generic[T]):
+class PendingBacklog(Generic[T]):
     """One client's unacknowledged messages. `T` is the caller's message type."""
 
     def __init__(self, pending: Mapping[int, T] | None = None, received: Iterable[int] = ()) -> None:
@@ -289,3 +289,7 @@ class PartitionFold:
         changes.deleted.clear()
         changes.received.clear()
         changes.added.clear()
+
+
+Backlog = PendingBacklog
+"""Its name in earlier releases."""

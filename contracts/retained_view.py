@@ -45,7 +45,7 @@ class Retained:
         return self.record.topic
 
 
-class Verdict(Enum):
+class RetainedEffect(Enum):
     """What a record of the log means."""
 
     NEW = auto()
@@ -79,7 +79,7 @@ class RetainedView:
         """The messages that match a filter, with pauses as in `TopicIndex.find`."""
         return self._index.find(filter)
 
-    def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0)) -> Verdict:
+    def take(self, record: RetainedRecord, now_ms: int, position: tuple[int, int] = (0, 0)) -> RetainedEffect:
         """Apply the record at this partition and offset of the log."""
         self._highest[record.partition] = max(record.offset, self._highest.get(record.partition, -1))
         topic = record.topic
@@ -87,16 +87,16 @@ class RetainedView:
         known = self._deletions.get(topic) if held is None else held
         if known is not None and known.partition == record.partition:
             if known.offset > record.offset:
-                return Verdict.STALE
+                return RetainedEffect.STALE
             # An expiry tombstone has the message's own offset.
             if known.offset == record.offset and not (record.is_deletion and held is not None):
-                return Verdict.KNOWN
+                return RetainedEffect.KNOWN
         self._sequence += 1
         if record.is_deletion:
             self._delete(record)
         else:
             self._put(record, now_ms, position)
-        return Verdict.NEW
+        return RetainedEffect.NEW
 
     def winner(self, topic: str) -> RetainedRecord | None:
         """A topic's current record, which may be a deletion."""

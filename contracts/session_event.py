@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, is_dataclass, replace
-from typing import Any, TypeVar
+from typing import Any, TypeVar, get_args
+
+import msgspec
 
 from contracts import json_text, will_record
 from contracts.application_progress import Progress
@@ -108,7 +110,7 @@ class ConnectRequested:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionEnded:
-    """A connection has closed and all its writes are durable, or its delayed will has been resolved."""
+    """A connection has closed and all its writes are durable."""
 
     node: str
     boot: str
@@ -117,20 +119,20 @@ class ConnectionEnded:
     """The session expiry at disconnect; None if unchanged."""
     at_ms: int
     will_delay: int = 0
-    """Seconds for which the node delays the will. A second event without it ends the delay."""
+    """Only from gateways before 0.2.0: seconds for which the node delays the will, until a second event."""
     sent: tuple[int, ...] = ()
     """Unacknowledged deliveries, which are resent with DUP: offsets in `tbmq.msg.persisted`, or in an APPLICATION's
     Kafka topic.
     """
     is_will_left: bool = False
-    """Whether the node left the will for the owner to publish when it is due."""
+    """Whether the end triggers the will, which the owner then publishes when it is due."""
     is_unfed: bool = False
     """Whether it closed before any queued message was delivered, so that the previous `sent` still applies."""
 
 
 @dataclass(frozen=True, slots=True)
 class WillBegun:
-    """The node is about to publish a connection's will."""
+    """Only from gateways before 0.2.0, which published wills themselves: the node is about to publish one."""
 
     connection: str
     at_ms: int
@@ -239,7 +241,7 @@ class Granted:
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class Rejected:
     """Answer: reject the connection."""
 
     connection: str
@@ -259,12 +261,12 @@ class ChangeWanted:
 
 @dataclass(frozen=True, slots=True)
 class DisconnectWanted:
-    """Asks a node to close a connection, or hand its delayed will to the owner. `ConnectionEnded` answers."""
+    """Asks a node to close a connection. `ConnectionEnded` answers."""
 
     client_id: str
     connection: str
     is_lost: bool = False
-    """Whether the node was declared lost, which makes the owner responsible for the will."""
+    """Whether the node was declared lost, so that the connection is fenced."""
     reason_code: int = SESSION_TAKEN_OVER
     """For the client's DISCONNECT."""
 
@@ -281,7 +283,7 @@ SessionEvent = (
     | ApplicationProgress
     | CommandGiven
 )
-SessionAnswer = Granted | Refused | ChangeWanted
+SessionAnswer = Granted | Rejected | ChangeWanted
 
 _NAMES: dict[type, str] = {
     ConnectRequested: "connect",
@@ -295,7 +297,7 @@ _NAMES: dict[type, str] = {
     ApplicationProgress: "progress",
     CommandGiven: "command",
     Granted: "granted",
-    Refused: "refused",
+    Rejected: "refused",
     ChangeWanted: "change",
 }
 
@@ -371,10 +373,10 @@ def decode_disconnect(value: bytes | None) -> DisconnectWanted:
     return _checked(lambda: from_fields(DisconnectWanted, _load(value)))
 
 
-def _decode(value: bytes | None, kinds: Mapping[str, Callable[[dict[str, Any]], T]]) -> T:
+def _decode(value: bytes | None, kinds: Mapping[str, type[T]]) -> T:
     def read() -> T:
         fields = _load(value)
-        return kinds[fields["type"]](fields)
+        return from_fields(kinds[fields["type"]], fields)
 
     return _checked(read)
 
@@ -393,74 +395,25 @@ def _load(value: bytes | None) -> dict[str, Any]:
     return fields
 
 
-_SCALARS: dict[str, tuple[type, ...]] = {
-    "str": (str,),
-    "str | None": (str, type(None)),
-    "int": (int,),
-    "bool": (bool,),
-    "int | None": (int, type(None)),
-    "tuple[str, ...]": (list,),
-    "tuple[int, ...]": (list,),
-    "tuple[Subscription, ...]": (list,),
-    "tuple[InboundExchange, ...]": (list,),
-    "Progress": (dict,),
-    "Progress | None": (dict, type(None)),
-}
-
-
 def from_fields(kind: type[T], fields: dict[str, Any]) -> T:
     """The reverse of `as_fields`.
 
     Raises:
-        KeyError, TypeError, ContractError: A field is missing or has the wrong type.
+        TypeError, ContractError: A field is missing or invalid.
     """
-    given: dict[str, Any] = {}
-    for name, field in kind.__dataclass_fields__.items():  # type: ignore[attr-defined]
-        if name not in fields:
-            continue
-        value = fields[name]
-        if type(value) not in _SCALARS[field.type]:
-            raise TypeError(name)
-        if field.type == "tuple[str, ...]":
-            value = tuple(_each(str, value))
-        elif field.type == "tuple[int, ...]":
-            value = tuple(_each(int, value))
-        elif type(value) is list:
-            part = Subscription if name == "subscriptions" else InboundExchange
-            value = tuple(from_fields(part, item) for item in value)
-        elif type(value) is dict:
-            value = from_fields(Progress, value)
-        elif name == "node":
-            validate_node(value)  # it becomes part of a Kafka topic's name
-        given[name] = value
-    return kind(**given)
+    try:
+        record = msgspec.convert(fields, kind)
+    except msgspec.ValidationError as error:
+        raise TypeError(str(error)) from None
+    if "will" in fields and hasattr(record, "will"):
+        raise TypeError("a will belongs in the record's headers")
+    if (node := getattr(record, "node", None)) is not None:
+        validate_node(node)  # it becomes part of a Kafka topic's name
+    return record
 
 
-def _each(kind: type[T], values: list[Any]) -> list[T]:
-    if any(type(value) is not kind for value in values):
-        raise TypeError
-    return values
+_EVENTS: dict[str, type[SessionEvent]] = {_NAMES[kind]: kind for kind in get_args(SessionEvent)}
+_ANSWERS: dict[str, type[SessionAnswer]] = {_NAMES[kind]: kind for kind in get_args(SessionAnswer)}
 
-
-def _reader(kind: type[T]) -> Callable[[dict[str, Any]], T]:
-    return lambda fields: from_fields(kind, fields)
-
-
-_EVENTS: dict[str, Callable[[dict[str, Any]], SessionEvent]] = {
-    _NAMES[kind]: _reader(kind)
-    for kind in (
-        ConnectRequested,
-        ConnectionEnded,
-        WillBegun,
-        Subscribed,
-        Unsubscribed,
-        ExchangeBegun,
-        ExchangeConfirmed,
-        ExchangeReleased,
-        ApplicationProgress,
-        CommandGiven,
-    )
-}
-_ANSWERS: dict[str, Callable[[dict[str, Any]], SessionAnswer]] = {
-    _NAMES[kind]: _reader(kind) for kind in (Granted, Refused, ChangeWanted)
-}
+Refused = Rejected
+"""Its name in earlier releases."""

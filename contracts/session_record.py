@@ -55,7 +55,7 @@ class WillPart:
 
 
 @dataclass(frozen=True, slots=True)
-class KeptWill:
+class StoredWill:
     """The stored will of an open or pending connection, or the delayed will of a closed one."""
 
     connection: str
@@ -68,7 +68,7 @@ class KeptWill:
 
 KeyPart = str | int | Part | WillPart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
-Kept = Subscription | InboundExchange | Progress | KeptWill
+SessionPart = Subscription | InboundExchange | Progress | StoredWill
 """The entries that are stored alongside a `SessionRecord`."""
 
 
@@ -165,7 +165,7 @@ def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
         raise RecordError("a session record's key is not client id, or client id + U+0000 + a part") from None
 
 
-def encode(record: SessionRecord | Kept) -> bytes:
+def encode(record: SessionRecord | SessionPart) -> bytes:
     """The JSON of a record's value; fields that have their default are left out."""
     fields = as_fields(record)
     if isinstance(record, SessionRecord) and record.pending is not None:
@@ -173,14 +173,14 @@ def encode(record: SessionRecord | Kept) -> bytes:
     return json_text.dump(fields).encode()
 
 
-def headers_of(record: SessionRecord | Kept | None) -> Headers:
+def headers_of(record: SessionRecord | SessionPart | None) -> Headers:
     """The headers of a record: those of a will."""
-    return will_record.encode(record.will) if isinstance(record, KeptWill) else []
+    return will_record.encode(record.will) if isinstance(record, StoredWill) else []
 
 
 def decode(
     key: bytes | None, value: bytes, headers: Sequence[tuple[str, bytes | None]] = ()
-) -> SessionRecord | Kept:
+) -> SessionRecord | SessionPart:
     """Decode a record that is not a tombstone. The key determines its type.
 
     Raises:
@@ -203,9 +203,13 @@ def decode(
             will = will_record.decode(headers)
             if will is None:
                 raise RecordError("the record of a will has no will in its headers")
-            return replace(from_fields(KeptWill, fields), will=will)
+            return replace(from_fields(StoredWill, fields), will=will)
         if isinstance(part, str):
             return from_fields(Subscription, fields)
         return from_fields(InboundExchange, fields)
     except (ContractError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise RecordError("a session record's value is not a JSON object of the documented form") from None
+
+
+KeptWill = StoredWill
+"""Its name in earlier releases."""

@@ -12,6 +12,8 @@ from enum import StrEnum
 from hashlib import blake2b
 from typing import Protocol, TypeVar
 
+from typing_extensions import override
+
 from sluicemq.formats.topics import parse_share
 
 
@@ -68,14 +70,14 @@ class Strategy(Protocol):
         """Choose from a non-empty list of candidates."""
 
 
-class RoundRobin:
+class RoundRobin(Strategy):
     """The member after the one chosen last."""
 
     def __init__(self) -> None:
         self._last, self._index = "", 0
 
+    @override
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
-        """See `Strategy`."""
         index = self._index
         if index >= len(candidates) or candidates[index].client_id != self._last:
             index = next((n for n, one in enumerate(candidates) if one.client_id == self._last), -1)
@@ -85,15 +87,15 @@ class RoundRobin:
         return chosen
 
 
-class Random:
+class Random(Strategy):
     """A random member."""
 
+    @override
     def choose(self, _origin: Origin, candidates: Sequence[C], /) -> C:
-        """See `Strategy`."""
         return random.choice(candidates)  # noqa: S311 - not security-sensitive  # nosec B311
 
 
-class Hash:
+class Hash(Strategy):
     """Rendezvous hashing: a key's messages go to the member with the highest hash of (key, member).
 
     All dispatchers agree, and a member that joins or leaves moves only its own keys. A checksum would correlate the
@@ -101,11 +103,11 @@ class Hash:
     """
 
     def __init__(self, key: Callable[[Origin], str]) -> None:
-        """Args: messages with the same `key` go to the same member."""
+        """Messages with the same `key` go to the same member."""
         self._key = key
 
+    @override
     def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
-        """See `Strategy`."""
         key = blake2b(self._key(origin).encode(), digest_size=16).digest()
 
         def weight(candidate: C) -> tuple[bytes, str]:
@@ -115,15 +117,15 @@ class Hash:
         return max(candidates, key=weight)
 
 
-class Sticky:
+class Sticky(Strategy):
     """The member chosen last, or a random one if it has left."""
 
     def __init__(self) -> None:
         self._last = ""
         self._random = Random()
 
+    @override
     def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
-        """See `Strategy`."""
         for candidate in candidates:
             if candidate.client_id == self._last:
                 return candidate
@@ -132,7 +134,7 @@ class Sticky:
         return chosen
 
 
-class Local:
+class Local(Strategy):
     """A random member on the gateway where the message was published.
 
     Round robin could starve members, because the candidates vary with the message.
@@ -141,8 +143,8 @@ class Local:
     def __init__(self) -> None:
         self._random = Random()
 
+    @override
     def choose(self, origin: Origin, candidates: Sequence[C], /) -> C:
-        """See `Strategy`."""
         near = [candidate for candidate in candidates if candidate.node == origin.node]
         return self._random.choose(origin, near or candidates)
 

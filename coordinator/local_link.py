@@ -7,15 +7,17 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from typing_extensions import override
+
 from contracts.link.messages import AnswerT, Event, EventT, Query, Request
-from contracts.link.port import Done, InboundMessage, Log
+from contracts.link.port import Done, InboundMessage, Link, Log
 from coordinator.context import CoordinatorContext
 from coordinator.publishing.node_transactions import Record
 from coordinator.publishing.service import PublishingService
 from coordinator.services import Peer
 
 
-class LocalLink:
+class LocalLink(Link):
     """Implements `contracts.link.port.Link`."""
 
     is_remote = False
@@ -30,15 +32,16 @@ class LocalLink:
         self._services.open(self._peer)
 
     @property
+    @override
     def pending(self) -> int:
-        """See `Link`."""
         return self._appender.pending
 
     @property
+    @override
     def stalled_for(self) -> float:
-        """See `Link`."""
         return self._appender.stalled_for
 
+    @override
     def append(
         self,
         log: Log,
@@ -49,27 +52,26 @@ class LocalLink:
         *,
         connection_id: str = "",
     ) -> None:
-        """See `Link`."""
         if log is Log.DISCARDS:
             topic, _ = self._logs.destination(log, key)
             self._fenced.write(connection_id, Record(topic, value, key, headers), done or (lambda _: None))
         else:
             self._logs.append(log, key, value, headers, done)
 
+    @override
     def send(self, request: Request) -> None:
-        """See `Link`."""
         self._services.dispatch(self._peer, request, self._emit)
 
+    @override
     def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
-        """See `Link`."""
 
         def answer(event: Any) -> None:
             self._loop.call_soon(answered, event)
 
         self._services.dispatch(self._peer, query, answer)
 
+    @override
     def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
-        """See `Link`."""
         self._listeners[kind].append(listener)
 
     def _emit(self, event: Event) -> None:

@@ -19,7 +19,7 @@ class Peer:
     """One edge incarnation, for as long as this coordinator serves it."""
 
     node: str
-    boot: str
+    incarnation: str
     is_remote: bool
     emit: Callable[[Event], None]
     """Sends it an event, which must fit in a routed record."""

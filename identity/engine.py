@@ -49,6 +49,11 @@ def create(url: str) -> Engine:
     return engine
 
 
+def is_missing_file(url: str) -> bool:
+    """Whether the URL names an SQLite file that does not exist, and that `create` would make."""
+    return url.lower().startswith("sqlite:") and not Path(sql_engine.parse_url(url).database or "").is_file()
+
+
 def shown(url: str) -> str:
     """Redact a URL for logs and errors, even if its password has unescaped characters."""
     without_password = re.sub(r"^([^:/]+://[^:/@]*):.*@", r"\1:***@", url, flags=re.DOTALL)

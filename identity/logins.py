@@ -16,7 +16,7 @@ from identity.credentials import check_name
 from identity.database import Database, delete_rows
 from identity.errors import EntryExistsError, EntryNotFoundError
 from identity.models import LoginRow, UserRow
-from identity.roles import Role
+from identity.roles import UserRole
 
 _TOKEN_BYTES = 32
 
@@ -26,7 +26,7 @@ class Login:
     """The owner and lifetime of a valid token."""
 
     user: str
-    role: Role
+    role: UserRole
     name: str | None
     """The name of an API token; None for a browser login."""
     created_at_ms: int
@@ -100,7 +100,7 @@ class Logins:
             row = connection.execute(query).one_or_none()
         if row is None:
             return None
-        return Login(row.name, Role(row.role), row.token_name, row.created_at, row.expires_at)
+        return Login(row.name, UserRole(row.role), row.token_name, row.created_at, row.expires_at)
 
     def list_tokens(self, user: str | None = None) -> list[Login]:
         """The unexpired API tokens of one user or all, sorted by user and name."""
@@ -114,7 +114,7 @@ class Logins:
             query = query.where(UserRow.name == user)
         with self._database.reading() as session:
             return [
-                Login(owner.name, Role(owner.role), row.name, row.created_at, row.expires_at)
+                Login(owner.name, UserRole(owner.role), row.name, row.created_at, row.expires_at)
                 for row, owner in session.execute(query)
             ]
 

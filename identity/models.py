@@ -41,7 +41,7 @@ class CredentialsRow(Model):
     kind: Mapped[str] = mapped_column(KEY, index=True)
     client_type: Mapped[str]
     lookup_key: Mapped[str] = mapped_column(KEY, unique=True)
-    """See `identity.credentials_row.lookup_key`."""
+    """Derived from the kind, the client id and the user name by `credentials_row.lookup_key`."""
     client_id: Mapped[str | None]
     username: Mapped[str | None]
     password_hash: Mapped[str | None]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class Role(StrEnum):
+class UserRole(StrEnum):
     """A role; each includes those listed after it."""
 
     ADMINISTRATOR = "administrator"
@@ -15,9 +15,9 @@ class Role(StrEnum):
     VIEWER = "viewer"
     """Read-only access."""
 
-    def includes(self, other: Role) -> bool:
+    def includes(self, other: UserRole) -> bool:
         """Whether this role has all permissions of `other`."""
         return _ORDER.index(self) <= _ORDER.index(other)
 
 
-_ORDER = tuple(Role)
+_ORDER = tuple(UserRole)

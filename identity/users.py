@@ -12,7 +12,7 @@ from identity.database import Database, Group
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
 from identity.models import LoginRow, UserCredentialsRow, UserRow
 from identity.passwords import hash_password, is_password, verify_dummy_hash
-from identity.roles import Role
+from identity.roles import UserRole
 
 MIN_PASSWORD = 8
 """Minimum password length in characters."""
@@ -25,7 +25,7 @@ class User:
     name: str
     created_at_ms: int
     """Epoch milliseconds."""
-    role: Role
+    role: UserRole
 
 
 class Users:
@@ -48,7 +48,7 @@ class Users:
         with self._database.reading() as session:
             return session.scalars(select(func.count()).select_from(UserRow)).one()
 
-    def add(self, name: str, password: str, role: Role = Role.ADMINISTRATOR) -> User:
+    def add(self, name: str, password: str, role: UserRole = UserRole.ADMINISTRATOR) -> User:
         """Add a user.
 
         Raises:
@@ -89,7 +89,7 @@ class Users:
             row.changed_at = self._database.now_ms()
             session.execute(delete(LoginRow).where(LoginRow.user_id == user_id))
 
-    def set_role(self, name: str, role: Role) -> None:
+    def set_role(self, name: str, role: UserRole) -> None:
         """Change a user's role, effective from the next request.
 
         Raises:
@@ -143,11 +143,11 @@ class Users:
 
 
 def _user(row: UserRow) -> User:
-    return User(row.name, row.created_at, Role(row.role))
+    return User(row.name, row.created_at, UserRole(row.role))
 
 
 def _check_administrator_is_left(session: Session, name: str) -> None:
-    administrators = select(func.count()).select_from(UserRow).filter_by(role=Role.ADMINISTRATOR)
+    administrators = select(func.count()).select_from(UserRow).filter_by(role=UserRole.ADMINISTRATOR)
     if session.scalars(administrators).one() == 0:
         raise LastAdministratorError(
             f"there would be no administrator without {name!r}: make another user an administrator first"

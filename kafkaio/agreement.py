@@ -16,7 +16,7 @@ _IF_EMPTIED = "If this is the cluster's store and it was emptied, start its sink
 
 
 class SessionStore(Protocol):
-    """See `stores.store_id.IdentifiedStore`."""
+    """A session store that has an id (`stores.store_id.IdentifiedStore`)."""
 
     location: str
 

@@ -30,7 +30,7 @@ class KafkaLog:
     """A thread-safe logger for librdkafka, shared by all clients of the process."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        """Args: `clock` returns monotonic seconds."""
+        """`clock` returns monotonic seconds."""
         self._clock = clock
         self._logged_at: dict[str, float] = {}
         self._lock = threading.Lock()

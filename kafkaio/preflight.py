@@ -12,7 +12,7 @@ from collections.abc import Collection
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from kafkaio.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
+from kafkaio.admin.acls import missing_group_acls, missing_topic_acls, missing_transaction_acls
 from kafkaio.clients import READER_GROUP, new_admin
 from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
@@ -50,7 +50,7 @@ def check_access(
             "Ignoring these properties of %s: %s", connection.config_file, ", ".join(connection.ignored)
         )
     if isinstance(connection.login, OAuthLogin):
-        from kafkaio.oauth import fetch_token  # only OAuth needs an HTTP client
+        from kafkaio.admin.oauth import fetch_token  # only OAuth needs an HTTP client
 
         try:
             fetch_token(connection.login)

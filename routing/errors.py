@@ -12,7 +12,7 @@ RoutingError
 └── HooksError          a hook or its configuration is invalid
 """
 
-from sluicemq.formats.errors import MomentError as MomentError
+from sluicemq.formats.errors import PositionError as PositionError
 
 
 class RoutingError(Exception):
@@ -53,3 +53,7 @@ class RouterFailedError(RoutingError):
 
 class HooksError(RoutingError):
     """A hook or its configuration is invalid; the message gives its location."""
+
+
+MomentError = PositionError
+"""Its name in earlier releases."""

@@ -28,27 +28,27 @@ from kafkaio import Kafka
 from kafkaio.arguments import add_kafka_options, parsed_kafka
 from routing.access import check_router_access
 from routing.connection_options import connection_options
-from routing.election import Election
 from routing.errors import HooksError, RoutingError
-from routing.heartbeats import Heartbeats
 from routing.hooks.configuration import HooksConfiguration
 from routing.hooks.failure_log import FailureLog
 from routing.hooks.hooks import Hooks
-from routing.hooks.reloading import HooksFile
-from routing.jvm import JVM_ERRORS, Jvm
-from routing.observed import observed
-from routing.overlap import PreparedQuery
 from routing.pipeline import route
-from routing.planning import QueryPlan
 from routing.records import stream_publishes, write_records
 from routing.routes.datasource import SHAPES_SEPARATOR, MqttRoutes, default_snapshot_dir
 from routing.size_guard import size_limits
 from routing.skipping import SkippedOffsets
 from routing.sources import register_sources
-from routing.supervision import Supervisor
-from routing.survey import read_table
+from routing.supervision.election import Election
+from routing.supervision.heartbeats import Heartbeats
+from routing.supervision.hooks_file import HooksFile
+from routing.supervision.jvm import JVM_ERRORS, Jvm
+from routing.supervision.observed import observed
+from routing.supervision.overlap import PreparedQuery
+from routing.supervision.planning import QueryPlan
+from routing.supervision.supervisor import Supervisor
+from routing.supervision.survey import read_table
 from routing.transforms.old_markers import drop_old_markers
-from routing.transforms.routed import Backlog
+from routing.transforms.routed import ReroutedRange
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import Shape
@@ -228,17 +228,19 @@ def prepare_query(
         skipped = SkippedOffsets(spark, len(plan.source_ends))
         publishes = skipped.drop_skipped(publishes)
     records = route(
-        drop_old_markers(publishes, plan.source_ends or {}),
-        _read_routes(spark, settings, plan),
-        sorted(plan.shapes, key=lambda shape: shape.text),
-        settings.topics,
-        generation.number,
-        plan.quarantine.union(generation.paused),
-        plan.exact_guard,
-        hooks,
-        Backlog(generation.resumed, generation.offsets or {}) if generation.resumed else None,
-        size_limits(settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard),
-        plan.source_ends,
+        publishes=drop_old_markers(publishes, plan.source_ends or {}),
+        routes=_read_routes(spark, settings, plan),
+        shapes=sorted(plan.shapes, key=lambda shape: shape.text),
+        topics=settings.topics,
+        generation=generation.number,
+        quarantine=plan.quarantine.union(generation.paused),
+        exact_guard=plan.exact_guard,
+        hooks=hooks,
+        backlog=ReroutedRange(generation.resumed, generation.offsets or {}) if generation.resumed else None,
+        limits=size_limits(
+            settings.kafka, settings.topics, hooks.kafka_topics if hooks else (), plan.exact_guard
+        ),
+        fences_from=plan.source_ends,
     )
     checkpoint = plan.checkpoint or Path(
         settings.checkpoint or SparkFiles.getRootDirectory(), str(generation.number)

@@ -12,7 +12,7 @@ from contracts.kafka_topics import KafkaTopics
 from routing.size_guard import DEFAULT_LIMITS, SizeLimits, drop_oversize
 from routing.transforms.candidates import explode_candidates
 from routing.transforms.publishes import has_room, read_publishes
-from routing.transforms.routed import Backlog, address_records
+from routing.transforms.routed import ReroutedRange, address_records
 from routing.transforms.targets import join_routes
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 from sluicemq.formats.topics import Shape
@@ -22,11 +22,11 @@ _COMPARED_HITS = 8
 the consumers a second copy of each message; comparing thousands would take quadratic time."""
 
 
-class Hooking(Protocol):
+class RouteHooks(Protocol):
     """The interface of user-defined hooks (routing.hooks)."""
 
     @property
-    def makes_more(self) -> bool:
+    def has_rules(self) -> bool:
         """Whether any rules are configured."""
 
     @property
@@ -45,8 +45,8 @@ def route(
     generation: int,
     quarantine: Collection[str] = (),
     exact_guard: bool = False,
-    hooks: Hooking | None = None,
-    backlog: Backlog | None = None,
+    hooks: RouteHooks | None = None,
+    backlog: ReroutedRange | None = None,
     limits: SizeLimits = DEFAULT_LIMITS,
     fences_from: Mapping[int, int] | None = None,
 ) -> DataFrame:
@@ -78,9 +78,8 @@ def route(
     if limits.routed < LARGEST_RECORD_BYTES:  # hooks apply only that limit
         hooked = hooked.where(has_room(exact_guard, limits.routed))
     targets = _targets(hooked, routes, shapes, hooks.kafka_topics, fences_from)
-    records = address_records(
-        targets, topics, generation, quarantine, hooks.makes_more, hooks.kafka_topics, backlog
-    )
+    has_rules = hooks.makes_more if hasattr(hooks, "makes_more") else hooks.has_rules  # its earlier name
+    records = address_records(targets, topics, generation, quarantine, has_rules, hooks.kafka_topics, backlog)
     return drop_oversize(records, limits.rule_topics)
 
 
@@ -94,3 +93,7 @@ def _targets(
     few_hits = F.when(F.size("hits") <= _COMPARED_HITS, F.col("hits"))
     candidates = explode_candidates(messages.withColumn("few_hits", few_hits), shapes)
     return join_routes(candidates, routes, kafka_topics, fences_from, F.col("few_hits"))
+
+
+Hooking = RouteHooks
+"""Its name in earlier releases."""

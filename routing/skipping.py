@@ -14,8 +14,8 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from routing.generations import SourceOffsets
 from routing.hooks.analysis import column, expression_of, sequence
+from routing.supervision.generations import SourceOffsets
 from sluicemq.formats.message_table import PROBE_KEY
 
 

@@ -59,7 +59,7 @@ class BatchWriter:
     failure: SinkError | None = None
     """The error that ended the query; Spark propagates exceptions only as text."""
     drain: Callable[[], Generator[Work, None, None]] | None = None
-    """For a batch that a full store has refused: frees memory before each further attempt, and yields its work."""
+    """For a batch that a full store has rejected: frees memory before each further attempt, and yields its work."""
     run: Callable[[DataFrame, Work], list[dict[str, Any]]] = run_on_workers
 
     def __call__(self, batch: DataFrame, _batch_id: int) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from py4j.protocol import Py4JError  # type: ignore[import-untyped]
+from typing_extensions import override
 
 from kafkaio import KafkaException
 from kafkaio.log_lag import LogLag
@@ -44,8 +45,8 @@ class SinkCollector(Collector):
         """Return nothing, so that registration does not call `collect`."""
         return []
 
+    @override
     def collect(self) -> Iterator[Metric]:
-        """See `Collector`."""
         for name, help in _COUNTERS.items():
             yield self._counters(name, help, lambda one, name=name: asdict(one.progress.total)[name])  # type: ignore[misc]
         yield self._counters("batches", "Batches started.", lambda one: one.progress.all_batches)
@@ -76,7 +77,7 @@ class QueryCheck:
         self._supervisor = supervisor
 
     def __call__(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Why the query makes no progress, or None."""
         if failure := self._supervisor.progress.failure:
             return failure
         query = self._supervisor.query
@@ -99,7 +100,7 @@ class StoreCheck:
         """Lag in offsets per partition, as of the last check."""
 
     def __call__(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Why the store is not usable, or None."""
         supervisor = self._supervisor
         if (destination := supervisor.destination) is None:
             return Failure("the destination is not connected yet", self._began_at)

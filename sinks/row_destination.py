@@ -5,7 +5,6 @@ They differ only in their topic, columns and `RowFormat`.
 
 from __future__ import annotations
 
-import argparse
 import functools
 import logging
 import threading
@@ -15,6 +14,7 @@ from dataclasses import dataclass, field
 
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
+from typing_extensions import override
 
 from configuration.arguments import parse_configured
 from contracts.kafka_topics import KafkaTopics
@@ -23,10 +23,10 @@ from kafkaio.arguments import parsed_kafka
 from sinks.appending import AppendTask, RowFormat, append_partitions
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
 from sinks.command_line import check_positive, named_topics, sink_parser
-from sinks.destination import Writer
+from sinks.destination import Destination, Writer
 from sinks.log import OFFSETS_PER_BATCH, stream_log
 from sinks.progress import Progress
-from sinks.running import PYTHON_WORKERS, Sink, Source, start_triggered
+from sinks.running import PYTHON_WORKERS, Sink, Source, run_sink, start_triggered
 from sinks.supervision import Supervisor
 from telemetry.settings import TelemetrySettings, parsed_telemetry
 
@@ -77,7 +77,7 @@ class RowSink:
         return start_triggered(stream, self.trigger, self.interval_ms, checkpoint)
 
 
-class RowDestination:
+class RowDestination(Destination):
     """Implements `sinks.destination.Destination`."""
 
     remedy = "use a separate database for each Kafka cluster"
@@ -94,21 +94,21 @@ class RowDestination:
         self._keep_days = keep_days
         self._in_driver = in_driver
 
+    @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """See the protocol."""
         return self._store.positions(partitions)
 
+    @override
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> BatchWriter:
-        """See the protocol."""
         run = run_in_driver if self._in_driver else run_on_workers
         return BatchWriter(
             lambda: self._store.positions([0]), self._work, dict(positions), progress, stopping, run=run
         )
 
+    @override
     def problem(self) -> str | None:
-        """See the protocol."""
         return self._store.misconfiguration()
 
     def tidy(self) -> None:
@@ -116,8 +116,8 @@ class RowDestination:
         dropped = self._store.drop_older(int((time.time() - self._keep_days * _DAY_SECONDS) * 1_000))
         _log.info("Deleted %d rows older than %d days", dropped, self._keep_days)
 
+    @override
     def close(self) -> None:
-        """See the protocol."""
         self._store.close()
 
     def _work(self, known: dict[int, int | None]) -> Work:
@@ -125,41 +125,61 @@ class RowDestination:
         return functools.partial(append_partitions, task=task)
 
 
-def parse_row_sink(
-    program: str,
-    description: str,
-    table: str,
-    variable: str,
-    interval_ms: int,
-    keep_days: int,
-    arguments: Sequence[str] | None,
-) -> argparse.Namespace:
-    """Parse an SQL sink's command line; the result includes the resolved `kafka`, `topics` and `telemetry`.
+@dataclass(frozen=True)
+class RowJob:
+    """The command line of an SQL sink."""
 
-    Args:
-        program: The program name in the usage text.
-        description: The description in the help text.
-        table: The sink's table in the configuration file.
-        variable: The environment variable for the database URL.
-        interval_ms: The default batch interval.
-        keep_days: The default retention.
-        arguments: The command line; None for `sys.argv`.
-    """
-    parser = sink_parser(program, description, interval_ms)
-    parser.add_argument(
-        "--database",
-        metavar="URL",
-        help=f"an SQLAlchemy URL, such as postgresql://USER:PASSWORD@HOST/DATABASE; or set {variable} "
-        "to keep passwords out of the process list",
-    )
-    parser.add_argument(
-        "--keep-days", type=int, default=keep_days, metavar="N", help="days after which rows are deleted"
-    )
-    given = parse_configured(parser, arguments, table, {"database": variable})
-    if not given.database:
-        parser.error(f"no database configured: pass --database or set {variable}")
-    check_positive(parser, given, "interval_ms", "keep_days")
-    given.kafka = parsed_kafka(parser, given)
-    given.topics = named_topics(parser, given)
-    given.telemetry = parsed_telemetry(parser, given)
-    return given
+    name: str
+    program: str
+    description: str
+    table: str
+    """Its table in the configuration file."""
+    variable: str
+    """The environment variable for the database URL."""
+    topic: Callable[[KafkaTopics], str]
+    format: Callable[[str], RowFormat]
+    """Given the database URL."""
+    columns: Callable[[DataFrame], DataFrame]
+    interval_ms: int
+    keep_days: int
+    is_small: bool = False
+
+    def parse_arguments(self, arguments: Sequence[str] | None = None) -> RowSink:
+        """Parse the command line."""
+        parser = sink_parser(self.program, self.description, self.interval_ms)
+        parser.add_argument(
+            "--database",
+            metavar="URL",
+            help=f"an SQLAlchemy URL, such as postgresql://USER:PASSWORD@HOST/DATABASE; or set {self.variable} "
+            "to keep passwords out of the process list",
+        )
+        parser.add_argument(
+            "--keep-days",
+            type=int,
+            default=self.keep_days,
+            metavar="N",
+            help="days after which rows are deleted",
+        )
+        given = parse_configured(parser, arguments, self.table, {"database": self.variable})
+        if not given.database:
+            parser.error(f"no database configured: pass --database or set {self.variable}")
+        check_positive(parser, given, "interval_ms", "keep_days")
+        kafka, topics = parsed_kafka(parser, given), named_topics(parser, given)
+        return RowSink(
+            self.name,
+            kafka,
+            self.topic(topics),
+            self.format(given.database),
+            self.columns,
+            given.keep_days,
+            given.trigger,
+            given.interval_ms,
+            parsed_telemetry(parser, given),
+            topics,
+            self.is_small,
+        )
+
+    def main(self, arguments: Sequence[str] | None = None) -> int:
+        """Run the sink; returns its exit status."""
+        sink = self.parse_arguments(arguments)
+        return run_sink(sink.sink(), sink.telemetry)

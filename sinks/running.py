@@ -233,7 +233,7 @@ class _Running:
     started: _Started
     retry_seconds: float | None
     supervisor: Supervisor = field(init=False)
-    gave_up: str | None = None
+    fatal_error: str | None = None
     """Why the sink failed; cleared when it restarts."""
     _reporter: StatusReporter | None = None
 
@@ -243,7 +243,7 @@ class _Running:
 
     def stop_reporting(self, process_failure: str | None) -> None:
         if self._reporter:
-            self._reporter.close(self.gave_up or process_failure)
+            self._reporter.close(self.fatal_error or process_failure)
 
     def supervise(self, spark: SparkSession) -> Watched:
         self.supervisor = self.sink.supervised(spark, self._started)
@@ -258,18 +258,18 @@ class _Running:
         # One scheduler pool per sink, since jobs within a pool run in FIFO order.
         spark.sparkContext.setLocalProperty("spark.scheduler.pool", self.sink.name)
         while True:
-            self.gave_up = None
+            self.fatal_error = None
             try:
                 self.supervisor.run()
             except (SinkError, StoreUrlError) as error:
                 _print_line(sys.stderr, f"The sink has stopped: {error}")
                 # In a malformed URL, the password may be anywhere.
-                self.gave_up = str(error) if isinstance(error, SinkError) else _BAD_URL
-                self.supervisor.progress.fail(self.gave_up)
+                self.fatal_error = str(error) if isinstance(error, SinkError) else _BAD_URL
+                self.supervisor.progress.fail(self.fatal_error)
             else:
                 self._print_total()
                 return True
-            if all(one.gave_up for one in all_sinks):
+            if all(one.fatal_error for one in all_sinks):
                 _stop(all_sinks)
                 return False
             if self.retry_seconds is None:

@@ -1,28 +1,26 @@
 """Publishes a sink's health to `tbmq.sys.state`, for `sluicemq status`, the console and `sluicemq up`.
 
-It starts before Spark does, so a sink that crashes at startup is reported too. Records that Kafka does not accept are
-dropped; readers then see an unresponsive sink.
+It starts before Spark does, so a sink that crashes at startup is reported too.
 """
 
 from __future__ import annotations
 
-import logging
 import re
-import threading
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
 from contracts import state_record
 from contracts.state_record import FailingCheck, SinkState
 from contracts.wall_clock import epoch_ms
-from kafkaio import Kafka, KafkaError, KafkaException, Message
+from kafkaio import Kafka
 from kafkaio.clients import new_best_effort_producer
+from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
 from sinks.observed import Watched
 from sluicemq.kafka.timeouts import round_trip
 from telemetry.health import Health
 from telemetry.version import installed_version
 
-INTERVAL_SECONDS = 5.0
 GRACE_MS = 15_000
 """How long a check may fail unreported: longer than a leader election. A failed batch is reported at once."""
 STARTUP_MS = 90_000
@@ -31,7 +29,6 @@ _ROUND_TRIPS = 20  # a start or a check connects, and makes several queries
 _FLUSH_SECONDS = 3.0
 _URL_LOGIN = re.compile(r"(?<=://)\S+@")
 
-_log = logging.getLogger(__name__)
 _shared_producer = lru_cache(maxsize=1)(new_best_effort_producer)  # one for all sinks of a process
 
 
@@ -39,16 +36,14 @@ class StatusReporter:
     """Reports from its own thread, from construction until `close`."""
 
     def __init__(self, kafka: Kafka, topic: str, name: str) -> None:
-        self._topic = topic
         self._round_trip = round_trip(kafka)
         self._state = SinkState(name, 0, INTERVAL_SECONDS, epoch_ms(), "starting", installed_version())
         self._sink: Watched | None = None
         self._health = Health()
-        self._is_rejected = False
-        self._closing = threading.Event()
-        self._producer = _shared_producer(kafka)
-        self._thread = threading.Thread(target=self._run, name="status-reporter", daemon=True)
-        self._thread.start()
+        self._exit: list[FailingCheck] = []
+        producer = _shared_producer(kafka)
+        self._reporter = StateReporter(name, topic, lambda: producer, self._records)
+        self._reporter.start()
 
     def watch(self, sink: Watched) -> None:
         """Include this sink's checks from now on."""
@@ -57,29 +52,27 @@ class StatusReporter:
     def started(self) -> None:
         """Report that the first query runs."""
         self._state = replace(self._state, state="running")
-        self._publish(self._batch_failure())  # at once: a script may run `status` next
+        self._reporter.write(*self._record(self._batch_failure()))  # at once: a script may run `status` next
 
     def close(self, failure: str | None) -> None:
         """Report a clean stop, or why the sink exits."""
-        self._closing.set()
-        self._thread.join()
+        self._exit = [FailingCheck("query", failure, epoch_ms())] if failure else []
         self._state = replace(self._state, state="failed" if failure else "stopped")
-        self._publish([FailingCheck("query", failure, epoch_ms())] if failure else [])
-        self._producer.flush(self._round_trip.limit(_FLUSH_SECONDS))
+        self._reporter.stop(self._round_trip.limit(_FLUSH_SECONDS))
 
-    def _run(self) -> None:
-        while not self._closing.is_set():
-            if failing := self._batch_failure():
-                self._publish(failing)
-            elif self._state.state == "running":
-                checks = state_record.failing_checks(self._health.failing())
-                self._publish([check for check in checks if self._has_lasted(check.since_ms, GRACE_MS)])
-            # A normal startup is not reported: in a crash loop, that would overwrite the last failure.
-            elif self._has_lasted(self._state.started_at_ms, STARTUP_MS):
-                self._publish(
-                    [FailingCheck("query", "it has not started; see its log", self._state.started_at_ms)]
-                )
-            self._closing.wait(INTERVAL_SECONDS)
+    def _records(self) -> Iterator[tuple[bytes, bytes]]:
+        if self._state.state in ("failed", "stopped"):
+            yield self._record(self._exit)
+        elif failing := self._batch_failure():
+            yield self._record(failing)
+        elif self._state.state == "running":
+            checks = state_record.failing_checks(self._health.failing())
+            yield self._record([check for check in checks if self._has_lasted(check.since_ms, GRACE_MS)])
+        # A normal startup is not reported: in a crash loop, that would overwrite the last failure.
+        elif self._has_lasted(self._state.started_at_ms, STARTUP_MS):
+            yield self._record(
+                [FailingCheck("query", "it has not started; see its log", self._state.started_at_ms)]
+            )
 
     def _has_lasted(self, since_ms: int, limit_ms: int) -> bool:
         return epoch_ms() - since_ms >= 1_000 * self._round_trip.limit(limit_ms / 1_000, _ROUND_TRIPS)
@@ -88,7 +81,7 @@ class StatusReporter:
         failure = self._sink.supervisor.progress.failure if self._sink else None
         return [FailingCheck("query", failure.reason, round(1_000 * (failure.since or 0)))] if failure else []
 
-    def _publish(self, failing: list[FailingCheck]) -> None:
+    def _record(self, failing: list[FailingCheck]) -> tuple[bytes, bytes]:
         state = replace(
             self._state,
             at_ms=epoch_ms(),
@@ -97,16 +90,4 @@ class StatusReporter:
             # Reasons quote libraries, which quote URLs; every user of the console can read them.
             failing=tuple(replace(one, reason=_URL_LOGIN.sub("***@", one.reason)) for one in failing),
         )
-        key, value = state_record.encode(state)
-        try:
-            self._producer.poll(0)
-            self._producer.produce(self._topic, value, key, on_delivery=self._delivered)
-        except KafkaException as error:
-            self._delivered(error.args[0])
-
-    def _delivered(self, error: KafkaError | None, _: Message | None = None) -> None:
-        if error is not None and not self._is_rejected:
-            _log.warning(
-                "Cannot report the status of %s to %s: %s", self._state.name, self._topic, error.str()
-            )
-        self._is_rejected = error is not None
+        return state_record.encode(state)

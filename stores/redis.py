@@ -18,12 +18,21 @@ from typing import Any
 
 import redis
 from redis.cluster import RedisCluster
+from typing_extensions import override
 
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import redis_client, stored_headers
 from stores.errors import StalePositionError, StoreFullError, StoreUnavailableError
 from stores.expiry import SOON_MS, expires_at_ms, stored_expires_at_ms
-from stores.port import DEFAULT_LIMITS, ClientBacklog, Limits, StoreCounts, StoredMessage, WaitingCounts
+from stores.port import (
+    DEFAULT_LIMITS,
+    ClientBacklog,
+    Limits,
+    Store,
+    StoreCounts,
+    StoredMessage,
+    WaitingCounts,
+)
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
 _READ = (files("stores") / "read.lua").read_text()
@@ -36,7 +45,7 @@ _SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
 _PAGE = 100  # messages per round trip, which may be large
 
 
-class RedisStore:
+class RedisStore(Store):
     """The Redis implementation of `Store`; created by `open_store`."""
 
     def __init__(
@@ -63,8 +72,8 @@ class RedisStore:
         """Commands issued, those within scripts too."""
         return self._operations
 
+    @override
     def partition_position(self, partition: int) -> Position | None:
-        """See `Store`."""
         (next_offset, marks), seen = self._read(
             ("HMGET", self._key(partition, "position"), "next", "marks"),
             ("HGETALL", self._key(partition, "seen")),
@@ -104,16 +113,16 @@ class RedisStore:
             return 0  # already written; the earlier reply was lost
         raise StalePositionError(partition, batch.begins, stored)
 
+    @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        """See `Store`."""
         keys = [self._key(partition, name, one) for one in clients for name in ("messages", "expiries")]
         arguments = [argument for changes in clients.values() for argument in _deletions(changes)]
         if keys:
             with self._translating_errors():
                 self._issued(self._client.eval(_RELEASE, len(keys), *keys, *arguments))
 
+    @override
     def misconfiguration(self) -> str | None:
-        """See `Store`."""
         with self._translating_errors():
             policy = redis_client.eviction_policy(self._client)
         return policy and (
@@ -160,8 +169,8 @@ class RedisStore:
                 gone += dropped
         return gone
 
+    @override
     def counts(self) -> StoreCounts:
-        """See `Store`."""
         clients = messages = dropped = 0
         with self._translating_errors():
             for keys in _chunks(self._scan("messages")):
@@ -177,8 +186,8 @@ class RedisStore:
                 self._issued(1)
         return StoreCounts(clients, messages, dropped)
 
+    @override
     def close(self) -> None:
-        """See `Store`."""
         self._client.close()
 
     def _index_expiries(self, partition: int) -> None:

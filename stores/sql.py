@@ -29,19 +29,28 @@ from sqlalchemy import (
     select,
     update,
 )
+from typing_extensions import override
 
 from contracts.persisted_log import ClientChanges, PartitionBatch, Position, join_repeats, split_repeats
 from stores import sql_engine, stored_headers
 from stores.client_keys import client_key
 from stores.errors import StalePositionError, StoreUnavailableError
 from stores.expiry import SOON_MS, expires_at_ms
-from stores.port import DEFAULT_LIMITS, ClientBacklog, Limits, StoreCounts, StoredMessage, WaitingCounts
+from stores.port import (
+    DEFAULT_LIMITS,
+    ClientBacklog,
+    Limits,
+    Store,
+    StoreCounts,
+    StoredMessage,
+    WaitingCounts,
+)
 from stores.tables import MESSAGES, POSITIONS, RECEIVED, SEEN
 
 Rows = list[dict[str, Any]]
 
 
-class SqlStore:
+class SqlStore(Store):
     """The SQL implementation of `Store`; created by `open_store`."""
 
     def __init__(
@@ -67,14 +76,14 @@ class SqlStore:
         """Statements issued, counting each row of an executemany."""
         return self._operations
 
+    @override
     def partition_position(self, partition: int) -> Position | None:
-        """See `Store`."""
         with self._translating_errors(), self._reader.begin() as connection:
             seen = select(SEEN).where(SEEN.c.kafka_partition == partition)
             return _position(connection, partition, seen)
 
+    @override
     def write(self, partition: int, batch: PartitionBatch) -> int:
-        """See `Store`."""
         try:
             with self._translating_errors(), self._writer.begin() as connection:
                 stored = _lock_position(connection, partition)
@@ -89,20 +98,20 @@ class SqlStore:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
 
+    @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
-        """See `Store`."""
         deletions = {client_id: ClientChanges(one.cleared, one.deleted) for client_id, one in clients.items()}
         with self._translating_errors(), self._writer.begin() as connection:
             _lock_position(connection, partition)
             self._write_changes(connection, partition, deletions)
 
+    @override
     def misconfiguration(self) -> str | None:
-        """See `Store`."""
         with self._translating_errors():
             return sql_engine.misconfiguration(self._engine, self._shown_url)
 
+    @override
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
-        """See `Store`."""
         since = self._since_ms()
         key = {"kafka_partition": partition, "client_id": client_id}
         messages = (
@@ -121,8 +130,8 @@ class SqlStore:
             position,
         )
 
+    @override
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """See `Store`."""
         key = {"kafka_partition": partition, "client_id": client_id}
         # As in `backlog`, keep the timestamp out of the WHERE clause.
         has_expired = MESSAGES.c.expires_at_ms <= int(self._clock() * 1000)
@@ -135,14 +144,14 @@ class SqlStore:
                 connection.scalar(messages) or 0, connection.scalar(received) or 0, connection.scalar(stored)
             )
 
+    @override
     def drop_expired(self) -> int:
-        """See `Store`."""
         before = int(self._since_ms())
         with self._translating_errors(), sql_engine.begin_slow(self._writer) as connection:
             return connection.execute(delete(MESSAGES).where(MESSAGES.c.stored_at_ms < before)).rowcount
 
+    @override
     def counts(self) -> StoreCounts:
-        """See `Store`."""
         of_clients = (
             select(func.count().label("messages"))
             .select_from(MESSAGES)
@@ -156,8 +165,8 @@ class SqlStore:
             dropped = connection.scalar(select(func.sum(POSITIONS.c.dropped)))
         return StoreCounts(clients, int(messages or 0), int(dropped or 0))
 
+    @override
     def close(self) -> None:
-        """See `Store`."""
         self._engine.dispose()
 
     def _since_ms(self) -> float:

@@ -73,7 +73,7 @@ class CachedCheck:
         self._result: Failure | None = None
 
     def __call__(self) -> Failure | None:
-        """See `Check`."""
+        """Start the check if it is due, wait briefly, and return the latest result."""
         if self.begin():
             self._finished.wait(FIRST_WAIT_SECONDS if self._finished_at is None else WAIT_SECONDS)
         with self._lock:

@@ -7,6 +7,7 @@ from typing import Any
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
+from typing_extensions import override
 
 
 class LastBatchCollector(Collector):
@@ -34,8 +35,8 @@ class LastBatchCollector(Collector):
         """Nothing, so that registering does not query Spark."""
         return []
 
+    @override
     def collect(self) -> Iterator[Metric]:
-        """See `Collector`."""
         seconds = GaugeMetricFamily(
             f"{self._prefix}last_batch_duration_seconds",
             "Duration of the last completed batch.",

@@ -16,7 +16,7 @@ from admin.api.problems import ProblemError
 from admin.api.services import Services
 from admin.clients.administered import AdministeredClients
 from identity.logins import Login
-from identity.roles import Role
+from identity.roles import UserRole
 
 COOKIE = "sluicemq_session"
 CSRF_HEADER = "X-CSRF-Token"
@@ -88,7 +88,7 @@ def caller(request: Request, services: AppServices) -> Caller:
     return Caller(login, token)
 
 
-def at_least(role: Role) -> Callable[[Caller], Caller]:
+def at_least(role: UserRole) -> Callable[[Caller], Caller]:
     """Return a dependency that requires this role or a higher one."""
 
     def check(found: Annotated[Caller, Depends(caller)]) -> Caller:
@@ -118,6 +118,6 @@ def clients(services: AppServices) -> AdministeredClients:
 
 Clients = Annotated[AdministeredClients, Depends(clients)]
 """Declare it after the caller, so that unauthorized requests learn nothing about the configuration."""
-Viewer = Annotated[Caller, Depends(at_least(Role.VIEWER))]
-Operator = Annotated[Caller, Depends(at_least(Role.OPERATOR))]
-Administrator = Annotated[Caller, Depends(at_least(Role.ADMINISTRATOR))]
+Viewer = Annotated[Caller, Depends(at_least(UserRole.VIEWER))]
+Operator = Annotated[Caller, Depends(at_least(UserRole.OPERATOR))]
+Administrator = Annotated[Caller, Depends(at_least(UserRole.ADMINISTRATOR))]

@@ -10,7 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from admin.api.explanations import explain
 from admin.clients.queued import ApplicationMessages, DeviceMessages
 from contracts.session_event import NEVER, Subscription
-from contracts.session_record import CONNECTED, KeptWill, SessionRecord
+from contracts.session_record import CONNECTED, SessionRecord, StoredWill
 from contracts.subscription_record import SubscriptionRecord
 from contracts.wall_clock import epoch_ms
 from sluicemq.formats.headers import RETAIN, first
@@ -161,7 +161,7 @@ class ClientDetailsModel(_Session):
     @classmethod
     def whole(
         cls, client_id: str, session: SessionRecord, subscriptions: list[SubscriptionRecord],
-        messages: DeviceMessages | ApplicationMessages | None, will: KeptWill | None,
+        messages: DeviceMessages | ApplicationMessages | None, will: StoredWill | None,
     ) -> ClientDetailsModel:  # fmt: skip
         """Combine data from the view and the stores."""
         waiting: Messages | None = None
@@ -180,10 +180,10 @@ class ClientDetailsModel(_Session):
         )
 
 
-def _will(kept: KeptWill) -> WillModel:
+def _will(stored: StoredWill) -> WillModel:
     return WillModel(
-        topic=kept.will.topic, qos=kept.will.qos, retain=first(kept.will.headers, RETAIN) == b"1",
-        payload_size=int(kept.will.payload), delay_seconds=kept.will.delay, due_at_ms=kept.due_at_ms,
+        topic=stored.will.topic, qos=stored.will.qos, retain=first(stored.will.headers, RETAIN) == b"1",
+        payload_size=int(stored.will.payload), delay_seconds=stored.will.delay, due_at_ms=stored.due_at_ms,
     )  # fmt: skip
 
 

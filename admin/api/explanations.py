@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from admin.clients.queued import ApplicationMessages, DeviceMessages
-from admin.formatting import ago, counted, duration, moment
+from admin.formatting import ago, counted, duration, timestamp
 from contracts.session_event import NEVER
-from contracts.session_record import CONNECTED, LINGERING, KeptWill, SessionRecord
+from contracts.session_record import CONNECTED, LINGERING, SessionRecord, StoredWill
 
 
 def explain(
     session: SessionRecord, subscriptions: int, messages: DeviceMessages | ApplicationMessages | None,
-    will: KeptWill | None, now_ms: int,
+    will: StoredWill | None, now_ms: int,
 ) -> str:  # fmt: skip
     """Describe the session as of `now_ms` (Unix time)."""
     sentences = [
@@ -46,7 +46,7 @@ def _expiry(session: SessionRecord, now_ms: int) -> str:
         return "Its session never expires."
     if session.expires_at_ms is not None:
         ends = ago(session.expires_at_ms, now_ms)
-        return f"Its session expires {ends} ({moment(session.expires_at_ms)}) unless it reconnects."
+        return f"Its session expires {ends} ({timestamp(session.expires_at_ms)}) unless it reconnects."
     if not session.expiry:
         return "Its session ends with its connection."
     return f"Its session expires {duration(session.expiry)} after it disconnects."

@@ -13,6 +13,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from typing_extensions import override
 
 from admin.cluster.states import ALIVE, STOPPED, StateView
 from contracts.state_record import EDGE
@@ -23,7 +24,7 @@ from telemetry.registry import process_registry
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _OTHER = "other"
 """The label for unknown methods and routes, which bounds cardinality."""
-_REFUSALS = {HTTPStatus.UNAUTHORIZED: "password", HTTPStatus.TOO_MANY_REQUESTS: "limit"}
+_REJECTIONS = {HTTPStatus.UNAUTHORIZED: "password", HTTPStatus.TOO_MANY_REQUESTS: "limit"}
 _LOGIN = "/session"
 """The suffix of the login route."""
 
@@ -46,22 +47,22 @@ class ApiMetrics:
             buckets=(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0),
             registry=self.registry,
         )
-        self._refused = Counter(
+        self._rejected = Counter(
             "sluicemq_admin_logins_refused",
             "Logins rejected for a wrong name or password, or by the rate limit.",
             ["reason"],
             registry=self.registry,
         )
-        for reason in _REFUSALS.values():
-            self._refused.labels(reason)
+        for reason in _REJECTIONS.values():
+            self._rejected.labels(reason)
 
     def answered(self, method: str, route: str | None, status: int, seconds: float) -> None:
         """Record a completed request. `route` is the path template, or None if no route matched."""
         method, route = method if method in _METHODS else _OTHER, route or _OTHER
         self._requests.labels(method, route, status).inc()
         self._seconds.labels(method, route).observe(seconds)
-        if method == "POST" and route.endswith(_LOGIN) and (reason := _REFUSALS.get(HTTPStatus(status))):
-            self._refused.labels(reason).inc()
+        if method == "POST" and route.endswith(_LOGIN) and (reason := _REJECTIONS.get(HTTPStatus(status))):
+            self._rejected.labels(reason).inc()
 
 
 class EdgeLinks(Collector):
@@ -70,8 +71,8 @@ class EdgeLinks(Collector):
     def __init__(self, view: StateView) -> None:
         self._view = view
 
+    @override
     def collect(self) -> Iterable[Metric]:
-        """See `Collector`."""
         family = GaugeMetricFamily(
             "sluicemq_admin_edge_link_up",
             "1 while an edge's reports arrive, 0 if they have ceased without a clean stop.",

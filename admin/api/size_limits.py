@@ -17,10 +17,10 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from admin.api.caller import sent_token
 from admin.api.problems import ProblemError, problem
-from identity.csv_rows import MAX_IMPORT_BYTES
 from identity.errors import DatabaseUnavailableError
+from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from identity.logins import Logins
-from identity.roles import Role
+from identity.roles import UserRole
 
 MAX_ANONYMOUS_BYTES = 64 << 10
 """The longest login takes 15 KiB if JSON escapes every character."""
@@ -106,7 +106,7 @@ class SizeLimits:
             limit = MAX_ANONYMOUS_BYTES
             detail = f"{limit >> 10} KiB without a valid login or token: authenticate, or send less"
         else:
-            limit = MAX_OPERATOR_BYTES if role.includes(Role.OPERATOR) else MAX_VIEWER_BYTES
+            limit = MAX_OPERATOR_BYTES if role.includes(UserRole.OPERATOR) else MAX_VIEWER_BYTES
             detail = f"{limit >> 20} MiB for the role {role}: send less in one request"
         if size > limit:
             raise ProblemError(
@@ -114,7 +114,7 @@ class SizeLimits:
             )
         return limit
 
-    async def _role(self, connection: HTTPConnection) -> Role | None:
+    async def _role(self, connection: HTTPConnection) -> UserRole | None:
         token, _ = sent_token(connection)
         login = await run_in_threadpool(self._logins.find, token) if token else None
         return None if login is None else login.role

@@ -11,8 +11,8 @@ from contracts.consumer_groups import intake_group
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaConnection
 from kafkaio import Message as Record
+from kafkaio.admin.inspection import Inspector
 from kafkaio.batches import offset_of
-from kafkaio.inspection import Inspector
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.records import record_headers

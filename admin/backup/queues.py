@@ -15,7 +15,7 @@ from admin.backup.logs import Logs
 from admin.backup.sessions import StoredSession
 from contracts import persisted_record, probe_record, shared_record, subscription_record
 from contracts.application_progress import offsets_of
-from contracts.application_shares import EntityMarks, consumer_group, is_of_application_share
+from contracts.application_shares import GroupDeduplication, consumer_group, is_of_application_share
 from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold, Position, Repeats
 from contracts.persisted_record import Event, Message
@@ -71,9 +71,11 @@ class Queues:
                 yield Group(group, is_of_applications=True)
                 done = logs.committed(consumer_group(logs.topics.prefix, name, target), topic)
                 for partition, end in ends.items():
-                    start, marks = done.get(partition, (0, ""))
+                    start, deduplication = done.get(partition, (0, ""))
                     messages = self._messages(topic, partition, start, end, group)
-                    yield from map(_queued, _for_group(messages, group, EntityMarks.from_text(marks)))
+                    yield from map(
+                        _queued, _for_group(messages, group, GroupDeduplication.from_text(deduplication))
+                    )
 
     def of_session(self, session: StoredSession, now_ms: int) -> Iterator[Entry]:
         """A session and its messages."""
@@ -231,12 +233,14 @@ def _is_repeat(repeats: Repeats, message: Message) -> bool:
     return repeats.is_repeat(message.source_partition, message.source_offset, "", message.filter)
 
 
-def _for_group(messages: Iterable[Message], group: str, marks: EntityMarks) -> Iterator[Message]:
+def _for_group(
+    messages: Iterable[Message], group: str, deduplication: GroupDeduplication
+) -> Iterator[Message]:
     for one in messages:
         if is_of_application_share(one.source_partition):  # a member has returned it
             if one.filter == group:
                 yield one
-        elif not marks.is_repeat(one.source_partition, one.source_offset):
+        elif not deduplication.is_repeat(one.source_partition, one.source_offset):
             yield one
 
 

@@ -31,7 +31,7 @@ from contracts.partitioner import partition_of
 from contracts.persisted_record import EventKind
 from contracts.routed_record import ROUTED_HEADERS, encode_id
 from contracts.session_event import APPLICATION, InboundExchange
-from contracts.session_record import OFFLINE, Kept, KeptWill, SessionRecord
+from contracts.session_record import OFFLINE, SessionPart, SessionRecord, StoredWill
 from contracts.session_subscriptions import record_of
 from contracts.shared_record import RESTORED, encode_state_key, is_group
 from contracts.will_record import Will
@@ -78,7 +78,7 @@ def restore(
         notify: Receives progress and warnings.
 
     Raises:
-        AdminError: It was refused, or failed and can be repeated.
+        AdminError: It was rejected, or failed and can be repeated.
     """
     backup = Reader(path, notify)
     if folder.IDENTITY not in backup.manifest.files:
@@ -271,7 +271,7 @@ class _Queues:
             self._event(queue, EventKind.RECEIVED, received)
         for message in messages:
             self._enqueue(queue, message, message.packet_id)
-        parts: dict[bytes, SessionRecord | Kept] = {
+        parts: dict[bytes, SessionRecord | SessionPart] = {
             session_record.session_key(client_id): _session_record(session, queue.packet_ids, received),
             **{session_record.subscription_key(client_id, one.filter): one for one in session.subscriptions},
             **{
@@ -282,7 +282,7 @@ class _Queues:
         if is_application:
             parts[session_record.progress_key(client_id)] = Progress(floor, received=received)
         if (will := session.will) is not None:
-            kept = KeptWill(
+            kept = StoredWill(
                 _NODE, Will(will.topic, will.payload, tuple(will.headers), will.delay), will.due_at_ms
             )
             parts[session_record.will_key(client_id, _NODE)] = kept

@@ -29,13 +29,15 @@ from contracts.wall_clock import epoch_ms
 from identity.database import Database
 from identity.dump import dump_rows
 from kafkaio import KafkaConnection, TopicPartition
+from kafkaio.admin.inspection import Inspector
 from kafkaio.batches import follow
-from kafkaio.inspection import Inspector
+from kafkaio.edge_records import read_edges
 from kafkaio.record_limits import record_limit
 from kafkaio.records import record_headers
 from kafkaio.settings_log import SettingsLog
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
 from stores.store_id import IdentifiedStore
 
@@ -140,7 +142,8 @@ def _is_quiet(logs: Logs, settings: SettingsLog, notify: Notify) -> bool:
         return False
     prefix = logs.topics.uplink_prefix
     edges = [name.removeprefix(prefix) for name in logs.existing if name.startswith(prefix)]
-    waiting = {node for node in edges if unforwarded_records(logs.kafka, logs.topics, node)}
+    states = read_edges(logs.kafka, logs.topics) if edges else {}
+    waiting = {node for node in edges if unforwarded_records(logs.kafka, logs.topics, node, states.get(node))}
     waiting |= {
         state.node
         for state, _ in StateView.of(settings.reports()).gateways()
@@ -179,4 +182,4 @@ def _await_router(logs: Logs, seconds: float, notify: Notify) -> None:
                     answer = probe_record.decode_answer(record_headers(record))
                     if answer.source_offset >= probes.get(answer.source_partition, answer.source_offset + 1):
                         del probes[answer.source_partition]
-    time.sleep(_SETTLE_SECONDS)
+    time.sleep(round_trip(logs.kafka).limit(_SETTLE_SECONDS, 8))

@@ -14,7 +14,7 @@ from contracts.application_progress import Progress
 from contracts.consumer_groups import sessions_group
 from contracts.persisted_record import packet_id
 from contracts.session_event import CommandGiven, ConnectRequested, InboundExchange, Subscription
-from contracts.session_record import CONNECTED, LINGERING, Kept, KeptWill, KeyPart, SessionRecord
+from contracts.session_record import CONNECTED, LINGERING, KeyPart, SessionPart, SessionRecord, StoredWill
 from coordinator.sessions.effects import Store
 from coordinator.sessions.ownership import Ownership
 from kafkaio.records import record_headers
@@ -27,18 +27,18 @@ class StoredSession:
 
     client_id: str
     record: SessionRecord
-    kept: list[Kept]
+    parts: list[SessionPart]
     subscriptions: dict[str, Subscription] = field(init=False)
     _packet_ids: dict[int, int] = field(init=False)
 
     def __post_init__(self) -> None:
-        self.subscriptions = {one.filter: one for one in self.kept if isinstance(one, Subscription)}
+        self.subscriptions = {one.filter: one for one in self.parts if isinstance(one, Subscription)}
         self._packet_ids = session_event.by_offset(self.record.packet_ids)
 
     @property
     def progress(self) -> Progress | None:
         """An APPLICATION's position; None if it has never read."""
-        return next((one for one in self.kept if isinstance(one, Progress)), None)
+        return next((one for one in self.parts if isinstance(one, Progress)), None)
 
     @property
     def is_sent_unknown(self) -> bool:
@@ -63,7 +63,7 @@ class StoredSession:
             # The client repeats the PUBLISH of an unconfirmed exchange.
             [
                 one.packet_id
-                for one in self.kept
+                for one in self.parts
                 if isinstance(one, InboundExchange) and one.state == "confirmed"
             ],
             received,
@@ -77,8 +77,8 @@ class StoredSession:
         )
 
     def _will(self) -> DelayedWill | None:
-        for one in self.kept:
-            if isinstance(one, KeptWill) and one.connection == self.record.connection:
+        for one in self.parts:
+            if isinstance(one, StoredWill) and one.connection == self.record.connection:
                 will, due_at_ms = one.will, one.due_at_ms
                 if self.record.state == LINGERING:
                     due_at_ms = self.record.ended_at_ms + 1_000 * will.delay
@@ -100,14 +100,14 @@ def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession]:
             if not isinstance(record, SessionRecord) or not record.expiry or record.is_cleared:
                 continue
             if (record.expires_at_ms or now_ms) >= now_ms:
-                kept = [one for one in parts.values() if not isinstance(one, SessionRecord | None)]
-                yield StoredSession(client_id, record, kept)
+                others = [one for one in parts.values() if not isinstance(one, SessionRecord | None)]
+                yield StoredSession(client_id, record, others)
 
 
 def _read_partition(
     logs: Logs, partition: int, first_event: int, now_ms: int
-) -> dict[str, dict[KeyPart, SessionRecord | Kept | None]]:
-    clients: dict[str, dict[KeyPart, SessionRecord | Kept | None]] = defaultdict(dict)
+) -> dict[str, dict[KeyPart, SessionRecord | SessionPart | None]]:
+    clients: dict[str, dict[KeyPart, SessionRecord | SessionPart | None]] = defaultdict(dict)
     states, events = logs.topics.sessions, logs.topics.session_requests
     for stored in logs.ranges.records(states, partition, 0, logs.offsets.end(states, partition)):
         with suppress(RecordError):  # as the owners do

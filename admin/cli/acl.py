@@ -134,7 +134,7 @@ def import_rules(
     file: CsvFile, database: DatabaseUrl, ignored_columns: IgnoredColumns = None, dry_run: DryRun = False
 ) -> None:
     """Add rules from a CSV file (credentials, action, and filter, deny or pattern), all or nothing."""
-    from identity import rules_file
+    from identity.imports import rules_file
 
     with identity_database(database) as stored:
         report = rules_file.import_rules(

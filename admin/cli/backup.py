@@ -20,6 +20,7 @@ from admin.formatting import counted
 from admin.kafka_topics import AUTOMATIC
 from admin.topic_audit import DEFAULT_PARTITIONS
 from identity.database import Database, open_database
+from identity.engine import is_missing_file
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores import StoreError, StoreUrlError, open_store
 from stores.port import Store
@@ -44,14 +45,10 @@ def backup(
 ) -> None:
     """Save the sessions with their queues, the retained and delayed messages, and the identity database.
 
-    It runs beside traffic. With the gateways stopped and the router running, the copy is exact.
+    It runs beside traffic. With all gateways and coordinators stopped and the router running, the copy is exact.
     """
     topics, connection = topic_names(topic_prefix), checked_connection(kafka, kafka_config)
-    if (
-        database
-        and database.startswith("sqlite:///")
-        and not Path(database.removeprefix("sqlite:///")).exists()
-    ):
+    if database and is_missing_file(database):
         raise UsageError("The identity database's file does not exist: correct --database.")
     with _opened(store, topics.prefix, database) as (sessions, identity):
         manifest = saving.save(directory, connection, topics, sessions, identity, router_timeout, notify)

@@ -18,7 +18,7 @@ from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.errors import UsageError
 from contracts.wall_clock import epoch_ms
 from identity.block_list import Block, Subject, default_subject
-from identity.blocked_file import import_blocks, parse_time
+from identity.imports.blocked_file import import_blocks, parse_time
 
 app = typer.Typer(help="List, add, import and remove blocked clients.", no_args_is_help=True)
 

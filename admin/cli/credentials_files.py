@@ -38,8 +38,8 @@ def import_csv(
 
     Missing columns and empty password cells keep the stored values. Widened permissions are listed.
     """
-    from identity.credentials_file import import_credentials
-    from identity.credentials_import import Hashing
+    from identity.imports.credentials_file import import_credentials
+    from identity.imports.credentials_import import Hashing
 
     with identity_database(database) as stored:
         report = import_credentials(
@@ -65,7 +65,7 @@ def import_mosquitto(
     dry_run: DryRun = False,
 ) -> None:
     """Add or update users from a Mosquitto password file, all or nothing. Devices keep their passwords."""
-    from identity.mosquitto import migration
+    from identity.imports.mosquitto import migration
 
     passwords, rules = import_lines(password_file), import_lines(acl) if acl else None
     with identity_database(database) as stored:
@@ -81,7 +81,7 @@ def export_csv(
     ] = False,
 ) -> None:
     """Write all credentials as CSV that `import` reads and that is safe to open in a spreadsheet."""
-    from identity.credentials_export import write_credentials
+    from identity.imports.credentials_export import write_credentials
 
     destination = _utf8_stdout() if file is None or file == Path("-") else _new_private_file(file)
     with identity_database(database) as stored, destination as output:

@@ -13,8 +13,8 @@ import typer
 
 from admin.cli.console import notify
 from admin.errors import AdminError, UsageError
-from identity.csv_rows import MAX_ROW_LENGTH
-from identity.import_report import ImportReport
+from identity.imports.csv_rows import MAX_ROW_LENGTH
+from identity.imports.import_report import ImportReport
 from sluicemq.formats.text_files import TextFileError, stream_lines
 from telemetry.escaping import printable
 

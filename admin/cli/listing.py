@@ -16,7 +16,7 @@ from rich.table import Table
 from rich.text import Text
 
 from admin.cli.console import notify, out
-from identity.disk_collections import DiskList
+from identity.imports.disk_collections import DiskList
 
 Search = Annotated[
     str,

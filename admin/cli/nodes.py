@@ -38,7 +38,7 @@ def drain(
     kafka_config: KafkaConfig = None,
     topic_prefix: TopicPrefix = DEFAULT_PREFIX,
 ) -> None:
-    """Send a node's clients elsewhere: it fails its readiness check, refuses new ones and disconnects the others.
+    """Send a node's clients elsewhere: it fails its readiness check, rejects new ones and disconnects the others.
 
     The drain lasts until it is cancelled or the node restarts.
     """

@@ -12,7 +12,7 @@ import typer
 
 from admin.cli.kafka_options import TopicPrefix, topic_names
 from admin.errors import UsageError
-from kafkaio.acls import edge_acls
+from kafkaio.admin.acls import edge_acls
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 

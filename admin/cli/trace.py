@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Annotated
+from datetime import UTC, datetime
+from typing import Annotated, Any
 
 import typer
+from rich.console import Group
 from rich.live import Live
+from rich.text import Text
+from rich.tree import Tree
 
 from admin.cli.cells import plain
 from admin.cli.console import notify, out
@@ -17,17 +21,58 @@ from admin.cli.kafka_options import (
     TopicPrefix,
     checked_connection,
 )
-from admin.cli.trace_view import TraceView, line_of
 from admin.errors import UsageError
+from admin.traced_messages import TracedMessage, TracedMessages, describe_step, step_time_ms
 from admin.traces import Trace
 from contracts.kafka_topics import KafkaTopics
 from contracts.trace_record import LONGEST_SECONDS
 from sluicemq.formats.errors import ContractError, TopicError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from sluicemq.formats.topics import validate_filter
+from telemetry.escaping import printable
 
 _UNITS = {"s": 1, "m": 60, "h": 3_600}
 _LIVE_PER_SECOND = 4
+MAX_MESSAGES = 12
+"""Messages shown at a time, newest last."""
+MAX_KEPT = 10_000
+"""Messages kept in memory."""
+_STYLES = {"acknowledged": "green", "dropped": "red", "refused": "red", "queued": "yellow"}
+
+
+class TraceView(TracedMessages):
+    """Renders traced messages in the terminal, one tree for each."""
+
+    def __init__(self) -> None:
+        super().__init__(MAX_KEPT)
+
+    def render(self, heading: str) -> Group:
+        """The newest messages, each with its steps."""
+        shown = [tree_of(message) for message in self.messages[-MAX_MESSAGES:]]
+        lines: list[Text | Tree] = [Text(printable(heading), style="bold"), *shown]
+        if hidden := self.evicted + len(self.messages) - len(shown):
+            lines.insert(1, Text(f"… {hidden} earlier messages", style="dim"))
+        if self.left_out:
+            lines.append(Text(f"{self.left_out} steps were omitted: too many per second", style="yellow"))
+        return Group(*lines)
+
+
+def tree_of(message: TracedMessage) -> Tree:
+    """One message's steps as a tree."""
+    first = message.steps[0]
+    head = Text("message ").append(message.label or "(rejected)", style="bold").append(" on ")
+    tree = Tree(head.append_text(plain(first.get("topic"))))
+    for after_ms, step in message.ordered():
+        tree.add(line_of(after_ms, step))
+    return tree
+
+
+def line_of(after_ms: float, step: dict[str, Any]) -> Text:
+    """One step as one line."""
+    at = datetime.fromtimestamp(step_time_ms(step) / 1_000, UTC).strftime("%H:%M:%S.%f")[:-3]
+    line = Text(f"{at} {after_ms:+9.1f} ms  ", style="dim")
+    line.append(f"{step['step']:<13}", style=_STYLES.get(step["step"], "none"))
+    return line.append_text(plain(describe_step(step)))
 
 
 def trace(

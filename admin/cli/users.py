@@ -11,7 +11,7 @@ from admin.cli.console import notify
 from admin.cli.identity_database import DatabaseUrl, identity_database
 from admin.cli.listing import AsJson, Limit, Listing, Search
 from admin.cli.secret_input import PasswordStdin, read_password
-from identity.roles import Role
+from identity.roles import UserRole
 
 if TYPE_CHECKING:
     from identity.users import User
@@ -43,7 +43,7 @@ def list_users(
 def add(
     name: Name,
     database: DatabaseUrl,
-    role: Annotated[Role, typer.Option(help="The user's role.")] = Role.ADMINISTRATOR,
+    role: Annotated[UserRole, typer.Option(help="The user's role.")] = UserRole.ADMINISTRATOR,
     password_stdin: PasswordStdin = False,
 ) -> None:
     """Add a user. Prompts for the password."""
@@ -64,7 +64,7 @@ def password(name: Name, database: DatabaseUrl, password_stdin: PasswordStdin = 
 
 
 @app.command()
-def role(name: Name, role: Annotated[Role, typer.Argument()], database: DatabaseUrl) -> None:
+def role(name: Name, role: Annotated[UserRole, typer.Argument()], database: DatabaseUrl) -> None:
     """Change a user's role."""
     with identity_database(database) as stored:
         stored.users.set_role(name, role)

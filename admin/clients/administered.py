@@ -5,28 +5,38 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Protocol
 
 from admin.clients.commands import ROUND_TRIPS, TIMEOUT_SECONDS, Commands, CommandSender
-from admin.clients.errors import ClusterTimeoutError, ConflictError, NotFoundError, RejectedError
+from admin.clients.errors import (
+    ClusterTimeoutError,
+    ConflictError,
+    NotFoundError,
+    NotReadyError,
+    RejectedError,
+)
 from admin.clients.follower import KafkaFollower
-from admin.clients.payloads import PayloadReader, Payloads
 from admin.clients.publishing import MessagePublisher, Publisher
 from admin.clients.queued import QueueCounter, QueuedMessages
+from admin.clients.retained import Place
 from admin.clients.view import ClusterView, follow_cluster
 from admin.clients.writing import Writer
+from contracts import retained_record
 from contracts.command_answer import MOVED, NO_SESSION, NOT_CONNECTED, CommandAnswer
 from contracts.kafka_topics import KafkaTopics
 from contracts.publish_record import PublishRecord
 from contracts.session_event import CHANGE, CLEAR, DISCONNECT, Subscription
 from contracts.session_record import CONNECTED
 from contracts.subscription_record import SubscriptionRecord
-from kafkaio import Kafka
-from sluicemq.formats.errors import TopicError
+from kafkaio import Kafka, KafkaException
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
+from sluicemq.formats.errors import RecordError, TopicError
 from sluicemq.formats.topics import EXCLUSIVE_PREFIX, canonical_filter, validate_filter
 from sluicemq.kafka.timeouts import round_trip
 from stores.port import Store
 
-_REFUSALS = {
+_REJECTIONS = {
     0x83: "an APPLICATION's shared subscription requires a topic from `sluicemq share create` and a connected client",
     0x8F: "an exclusive filter requires a connected client, gateways with SLUICEMQ_EXCLUSIVE_SUBSCRIPTIONS, and "
     "no share prefix",
@@ -36,6 +46,39 @@ _REFUSALS = {
 _FAILED = 0x80
 _NO_SUBSCRIPTION = 0x11
 _RETRY_SECONDS = 0.3  # lets a client finish connecting or disconnecting
+
+
+class PayloadReader(Protocol):
+    """The interface of `Payloads`."""
+
+    def read(self, topic: str, place: Place) -> PublishRecord:
+        """Read a topic's retained message. Blocking."""
+
+
+class Payloads:
+    """Reads complete retained messages from Kafka by offset. Thread-safe."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka, self._topic = kafka, topics.retained
+
+    def read(self, topic: str, place: Place) -> PublishRecord:
+        """Read the retained message at a partition and offset.
+
+        Raises:
+            NotReadyError: Kafka is unavailable.
+            NotFoundError: The message has just been replaced.
+        """
+        try:
+            ranges = RangeReader(self._kafka)
+            found = ranges.at(self._topic, place.partition, [place.offset])
+        except KafkaException as error:
+            raise NotReadyError(f"Kafka at {self._kafka} is unavailable: {error}") from error
+        try:
+            message = found[place.offset]
+            record = retained_record.decode(message.key(), message.value(), record_headers(message)).record
+        except (KeyError, RecordError):
+            raise NotFoundError(f"the retained message on {topic!r} is being replaced: try again") from None
+        return record
 
 
 @dataclass
@@ -50,7 +93,7 @@ class AdministeredClients:
     close: Callable[[], None] = lambda: None
     """Releases all resources."""
     limit: Callable[[float, float], float] = lambda seconds, _: seconds
-    """See `RoundTrip.limit`."""
+    """Extends a limit in seconds by a number of round trips to Kafka."""
 
     def disconnect(self, client_id: str) -> None:
         """Disconnect a client.
@@ -105,7 +148,7 @@ class AdministeredClients:
         answer = self._send(client_id, CHANGE, (asked,))
         [reason] = answer.reasons or (_FAILED,)
         if reason >= _FAILED:
-            why = _REFUSALS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
+            why = _REJECTIONS.get(reason, f"the gateway rejected it with reason code 0x{reason:02X}")
             raise ConflictError(f"cannot subscribe client {client_id!r} to {filter!r}: {why}")
         shown = filter.removeprefix(EXCLUSIVE_PREFIX)  # the log stores it without the prefix
 

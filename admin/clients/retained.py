@@ -9,7 +9,7 @@ from admin.clients.names import SortedNames
 from admin.clients.search import matcher
 from contracts import retained_record
 from contracts.publish_record import MessageProperties
-from contracts.retained_view import Retained, RetainedView, Verdict
+from contracts.retained_view import Retained, RetainedEffect, RetainedView
 from sluicemq.formats.system_topics import SYSTEM_PREFIX
 
 _PAYLOAD, _NO_PAYLOAD = b"-", b""
@@ -93,7 +93,7 @@ class RetainedMessages:
         )
         kept = replace(found.record, payload=_PAYLOAD if size else _NO_PAYLOAD, properties=expiry)
         verdict = self._view.take(replace(found, record=kept, subscriptions_read=()), now_ms)
-        if verdict is Verdict.STALE:
+        if verdict is RetainedEffect.STALE:
             return
         topic = found.topic
         if found.is_deletion:

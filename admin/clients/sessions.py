@@ -13,9 +13,9 @@ from contracts import session_record
 from contracts.application_progress import Progress, offsets_of
 from contracts.session_record import (
     CONNECTED,
-    KeptWill,
     Part,
     SessionRecord,
+    StoredWill,
     WillPart,
 )
 from sluicemq.formats.headers import QOS, RETAIN
@@ -64,7 +64,7 @@ class SessionsView:
         self._sessions: dict[str, SessionRecord] = {}
         self._names = SortedNames()
         self._places: dict[str, ApplicationProgress] = {}
-        self._wills: dict[str, dict[str, KeptWill]] = {}
+        self._wills: dict[str, dict[str, StoredWill]] = {}
         self._users: Counter[str] = Counter()
         """The number of sessions per user name."""
         self.connected = 0
@@ -93,7 +93,7 @@ class SessionsView:
                 done = sum(1 for _ in offsets_of(record.acked))
                 self._places[client_id] = ApplicationProgress(record.floor, done)
         elif isinstance(part, WillPart):
-            self._put_will(client_id, part.connection, record if isinstance(record, KeptWill) else None)
+            self._put_will(client_id, part.connection, record if isinstance(record, StoredWill) else None)
 
     def get(self, client_id: str) -> SessionRecord | None:
         """A client's session."""
@@ -103,7 +103,7 @@ class SessionsView:
         """A persistent APPLICATION's progress; None if it has not recorded any."""
         return self._places.get(client_id)
 
-    def will(self, client_id: str) -> KeptWill | None:
+    def will(self, client_id: str) -> StoredWill | None:
         """The client's current or pending will, with the payload replaced by its size."""
         session, wills = self._sessions.get(client_id), self._wills.get(client_id, {})
         return None if session is None else wills.get(session.connection)
@@ -162,7 +162,7 @@ class SessionsView:
         if kept.user_name is not None:
             self._users[kept.user_name] += 1
 
-    def _put_will(self, client_id: str, connection: str, kept: KeptWill | None) -> None:
+    def _put_will(self, client_id: str, connection: str, kept: StoredWill | None) -> None:
         wills = self._wills.setdefault(client_id, {})
         wills.pop(connection, None)
         if kept is not None:

@@ -136,11 +136,11 @@ class ObservedCluster:
         self._reader.forget(key)
 
     def drain(self, node: str, rate: float | None) -> None:
-        """See `drain_node`."""
+        """Start, change or cancel the draining of a node."""
         drain_node(self._bootstrap, self.names, self.states.view, node, rate)
 
     def remove_node(self, node: str) -> list[str]:
-        """See `remove_node`."""
+        """Delete a stopped node's topics and records."""
         return remove_node(self._bootstrap, self.names, self.states.view, node)
 
     def forget_sink(self, name: str) -> None:

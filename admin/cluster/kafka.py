@@ -12,7 +12,7 @@ from typing import Any
 from admin.errors import KafkaUnavailableError
 from admin.kafka_topics import TopicAdministration, topic_administration
 from kafkaio import Kafka, KafkaException
-from kafkaio.inspection import Group, Inspector
+from kafkaio.admin.inspection import Group, Inspector
 from kafkaio.offsets import Offsets, Partition
 from sluicemq.kafka.errors import KafkaIOError
 from sluicemq.kafka.timeouts import round_trip

@@ -5,7 +5,7 @@ from __future__ import annotations
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError
 from admin.clients.writing import Writer
 from admin.cluster.states import ALIVE, StateView
-from admin.cluster.uplinks import edge_record, unforwarded_records
+from admin.cluster.uplinks import unforwarded_records
 from admin.formatting import counted
 from admin.kafka_errors import admin_errors
 from admin.kafka_topics import topic_administration
@@ -14,6 +14,7 @@ from contracts.drain_record import DrainWanted
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import COORDINATOR, gateway_key
 from kafkaio import Kafka
+from kafkaio.edge_records import read_edges
 from sluicemq.formats.errors import ContractError
 
 
@@ -65,18 +66,19 @@ def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -
         existing = set(administration.admin.names(f"{topics.prefix}."))
         if not reports and not names & existing:
             raise NotFoundError(f"there is no node {node!r}")
+        edge = read_edges(kafka, topics).get(node) if topics.edges in existing else None
         if topics.uplink(node) in existing:
-            if waiting := unforwarded_records(kafka, topics, node):
+            if waiting := unforwarded_records(kafka, topics, node, edge):
                 raise ConflictError(
                     f"{topics.uplink(node)} has {counted(waiting, 'record')} with acknowledged messages that are not"
                     " forwarded: run a coordinator or a combined gateway, and try again"
                 )
-            if edge_record(kafka, topics, node)[1].lease_ms:
+            if edge is not None and edge.state.lease_ms:
                 raise ConflictError(
                     f"the edge {node} still has its lease: try again when a coordinator has ended it"
                 )
         deleted = administration.admin.delete(sorted(names & existing))
-        if topics.edges in existing and (partition := edge_record(kafka, topics, node)[0]) is not None:
-            writer.write(topics.edges, node.encode(), None, partition=partition)
+        if edge is not None:
+            writer.write(topics.edges, node.encode(), None, partition=edge.partition)
         writer.write(topics.states, gateway_key(node), None)
     return deleted

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from typing_extensions import override
+
 from admin.clients.writing import Writer
 from admin.errors import KafkaUnavailableError
 from contracts import state_record
@@ -142,7 +144,7 @@ class States(Protocol):
         ...
 
 
-class StateReader:
+class StateReader(States):
     """Follows `tbmq.sys.state` from the beginning in a thread."""
 
     def __init__(self, kafka: Kafka, topic: str) -> None:
@@ -163,8 +165,8 @@ class StateReader:
         """Whether the end of the topic has been reached once."""
         return self._loaded.is_set()
 
+    @override
     def wait(self) -> bool:
-        """See `States`."""
         # The deadline runs from startup, so that polling callers do not pile up while Kafka is unavailable.
         deadline = self._began_at + self._round_trip.limit(START_SECONDS)
         return self._loaded.wait(max(0.0, deadline - time.monotonic()))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from identity.roles import Role
+from identity.roles import UserRole
 
 
 @dataclass(frozen=True)
@@ -13,7 +13,7 @@ class MenuItem:
 
     path: str
     title: str
-    role: Role = Role.VIEWER
+    role: UserRole = UserRole.VIEWER
     """The lowest role that sees it."""
 
 
@@ -35,7 +35,7 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
             MenuItem("/mqtt-client", "MQTT client"),
             MenuItem("/publish", "Publish"),
             MenuItem("/route-test", "Route test"),
-            MenuItem("/trace", "Trace", Role.OPERATOR),
+            MenuItem("/trace", "Trace", UserRole.OPERATOR),
         ),
     ),
     (
@@ -60,9 +60,9 @@ MENU: tuple[tuple[str, tuple[MenuItem, ...]], ...] = (
     (
         "Administration",
         (
-            MenuItem("/users", "Users", Role.ADMINISTRATOR),
+            MenuItem("/users", "Users", UserRole.ADMINISTRATOR),
             MenuItem("/tokens", "Tokens"),
-            MenuItem("/audit", "Audit trail", Role.ADMINISTRATOR),
+            MenuItem("/audit", "Audit trail", UserRole.ADMINISTRATOR),
         ),
     ),
 )

@@ -11,7 +11,7 @@ from nicegui import ui
 
 from admin.api.caller import COOKIE
 from admin.console.calls import ApiError, Calls, Session
-from identity.roles import Role
+from identity.roles import UserRole
 
 HOME = "/console"
 LOGIN = f"{HOME}/login"
@@ -39,14 +39,14 @@ class View:
         session = await calls.open()
         return cls(calls, session, dict(request.query_params), request.cookies.get("sluicemq_theme"))
 
-    def may(self, role: Role) -> bool:
+    def may(self, role: UserRole) -> bool:
         """Whether the user has this role or a higher one."""
-        return Role(self.session.role).includes(role)
+        return UserRole(self.session.role).includes(role)
 
     @property
     def may_change(self) -> bool:
         """Whether the user is at least an operator."""
-        return self.may(Role.OPERATOR)
+        return self.may(UserRole.OPERATOR)
 
     @contextmanager
     def showing_errors(self) -> Iterator[None]:

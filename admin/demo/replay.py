@@ -12,7 +12,7 @@ from typing import Any
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
-from admin.demo.verdict import Arrival, Sent, Verdict, judge, longest_pause
+from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
@@ -74,7 +74,7 @@ class RoamingScript:
 class Outcome:
     """The result of a replay."""
 
-    verdicts: list[Verdict]
+    verdicts: list[SubscriptionResult]
     """One per subscriber, ordered by filter and QoS."""
     published: int
     acknowledged: int
@@ -156,7 +156,7 @@ async def replay(
 
 def _evaluate(
     subscribers: Sequence[Subscriber], roamers: Sequence[RoamingClient], sent: Sequence[Sent]
-) -> tuple[list[Verdict], tuple[float, float] | None]:
+) -> tuple[list[SubscriptionResult], tuple[float, float] | None]:
     """The verdicts and the pauses. The last subscribers are those of the roaming clients."""
     killed_at = min((roamer.killed_at for roamer in roamers), default=math.inf)
     fixed = subscribers[: len(subscribers) - len(roamers)]

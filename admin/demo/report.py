@@ -11,7 +11,7 @@ from rich.table import Column, Table
 
 from admin.demo.replay import Outcome
 from admin.demo.replay import Progress as OnProgress
-from admin.demo.verdict import Verdict
+from admin.demo.verdict import SubscriptionResult
 
 _LINES = 5
 """Progress lines to print when the output is not a terminal."""
@@ -77,7 +77,7 @@ def closing_table(outcome: Outcome) -> Table:
     return table
 
 
-def _cells(verdict: Verdict) -> tuple[str, ...]:
+def _cells(verdict: SubscriptionResult) -> tuple[str, ...]:
     return (
         f"{verdict.filter} {verdict.note}".rstrip(),
         str(verdict.qos),

@@ -31,7 +31,7 @@ class Arrival:
 
 
 @dataclass(frozen=True)
-class Verdict:
+class SubscriptionResult:
     """The result for one subscription."""
 
     filter: str
@@ -70,7 +70,7 @@ class Verdict:
 
 def judge(
     filter: str, qos: int, sent: Iterable[Sent], arrivals: Iterable[Arrival], normal_until: float = math.inf
-) -> Verdict:
+) -> SubscriptionResult:
     """Compare one subscriber's received messages with those published.
 
     Args:
@@ -99,7 +99,7 @@ def judge(
             latencies.append(arrival.at - sent_at)
         late += number < highest.get(arrival.topic, -1)
         highest[arrival.topic] = max(number, highest.get(arrival.topic, -1))
-    return Verdict(filter, qos, len(wanted), len(seen), duplicates, late, wrong, sorted(latencies))
+    return SubscriptionResult(filter, qos, len(wanted), len(seen), duplicates, late, wrong, sorted(latencies))
 
 
 def longest_pause(arrivals: Iterable[Arrival], since: float) -> float:

@@ -33,14 +33,15 @@ class Gateway:
             control=coordinator.context.reader,
         )
         skip_to_ends(config.connection, messages, control)
-        _, boot = coordinator.context.me
+        _, incarnation = coordinator.context.me
         context = EdgeContext(
-            config, boot, self.counters, link, messages, control, coordinator.forwarding.has_store
+            config, incarnation, self.counters, link, messages, control, coordinator.forwarding.has_store
         )
         self.edge = Edge(context, Indicators(self.counters), coordinator.indicators)
         self._shutdown = AsyncExitStack()  # runs in reverse order
         self._shutdown.push_async_callback(coordinator.stop)
         self._shutdown.push_async_callback(asyncio.to_thread, control.stop)
+        self._shutdown.push_async_callback(self._await_wills)
         self._shutdown.push_async_callback(self.edge.stop)
 
     async def start(self) -> tuple[str, int]:
@@ -56,3 +57,8 @@ class Gateway:
     async def stop(self) -> None:
         """Disconnect the clients, then leave the cluster."""
         await self._shutdown.aclose()
+
+    async def _await_wills(self) -> None:
+        """This may be the last coordinator, so it stays until the wills of its own clients are published."""
+        if offsets := await self.edge.sessions.will_offsets():
+            await self.coordinator.sessions.await_applied(offsets)

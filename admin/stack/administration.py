@@ -49,7 +49,7 @@ class Administration:
         # URLs may contain passwords, so keep them off the command line.
         environment = {"PYTHONUNBUFFERED": "1", "SLUICEMQ_DATABASE": self.database}
         environment |= {name: url for name, url in urls.items() if url is not None}
-        return Part("admin", command, marks=(STARTED,), environment=environment)
+        return Part("admin", command, milestones=(STARTED,), environment=environment)
 
 
 def can_administrate() -> bool:

@@ -53,7 +53,7 @@ def gateway_part(
     if address.websocket_port is not None:
         command += ["--listen-ws", f"{address.host}:{address.websocket_port}"]
     environment = _environment(None if role == "edge" else store, settings)
-    return Part(address.node, command, marks=(LISTENING, ROUTED), environment=environment)
+    return Part(address.node, command, milestones=(LISTENING, ROUTED), environment=environment)
 
 
 def coordinator_part(
@@ -61,7 +61,7 @@ def coordinator_part(
 ) -> Part:
     """Describe a coordinator; the arguments are as for `gateway_part`."""
     command = [sys.executable, "-m", "admin", "coordinator", "--node", node, "--kafka", kafka]
-    return Part(node, command, marks=(COORDINATING,), environment=_environment(store, settings))
+    return Part(node, command, milestones=(COORDINATING,), environment=_environment(store, settings))
 
 
 def _environment(store: str | None, settings: Mapping[str, str] | None) -> dict[str, str]:

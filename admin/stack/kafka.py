@@ -115,7 +115,7 @@ class KafkaBroker:
             self._format()
             formatted.touch()
         command = broker_command(self._properties, self.heap_mib)
-        return Part("kafka", command, marks=(STARTED,), stop_timeout=stop_timeout)
+        return Part("kafka", command, milestones=(STARTED,), stop_timeout=stop_timeout)
 
     def stored_partitions(self, topic: str) -> int:
         """A topic's partition count, from the folders `<topic>-<number>`; 0 if there is none. Works while stopped."""

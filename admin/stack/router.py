@@ -90,7 +90,7 @@ def router_part(
     command += ["--snapshot-dir", str(snapshots), "--router-id", name, *job_options]
     environment = submit_environment() | (cluster.environment() if cluster else {})
     environment["SPARK_SUBMIT_OPTS"] += f" {shlex.join((*_HEAP, *_JIT))}"
-    return Part(name, command, marks=(STARTED,), environment=environment, stop_timeout=20.0)
+    return Part(name, command, milestones=(STARTED,), environment=environment, stop_timeout=20.0)
 
 
 def slots_for(partitions: int) -> int:

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib.util
 import os
 import site
 import sys
 import sysconfig
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from admin.errors import AdminError
 from admin.stack.class_sharing import use_archive
-from admin.stack.jars import connector_jars
+from admin.stack.jars import connector_jars, home, unwritable_cache
 from admin.stack.java import find_java
 from admin.stack.process import SAFE_IMPORTS
-from admin.stack.spark_home import spark_home
 
 ARCHIVE = "router"
 """The class archive of every job: one file, whose pages all JVMs of a stack share."""
@@ -133,3 +134,34 @@ def package_folder(name: str) -> Path:
     if spec is None or spec.origin is None:
         raise AdminError(f"Spark jobs need {name}, which is not installed: install sluicemq[spark].")
     return Path(spec.origin).parent
+
+
+def spark_home(pyspark: Path) -> Path:
+    """A SPARK_HOME that imports PySpark from the installed package instead of a zip. It is made when it is missing.
+
+    Spark puts the zips in SPARK_HOME/python/lib first on the path. Python caches no bytecode for zip imports, so each
+    of a job's Python processes would recompile PySpark, at 1.5 s of CPU. This folder has symlinks instead of the zips.
+
+    Args:
+        pyspark: The installed package's folder.
+
+    Raises:
+        AdminError: The cache folder is not writable.
+    """
+    folder = home() / "spark" / hashlib.sha256(str(pyspark).encode()).hexdigest()[:12]
+    library = folder / "python" / "lib"
+    try:
+        library.mkdir(parents=True, exist_ok=True)
+        for name in ("bin", "jars"):
+            _link(folder / name, pyspark / name)
+        for archive in (pyspark / "python" / "lib").glob("*.zip"):
+            _link(library / archive.name, pyspark.parent)
+    except OSError as error:
+        raise unwritable_cache(error) from error
+    return folder
+
+
+def _link(link: Path, target: Path) -> None:
+    # The folder's name determines the targets, so an existing link is correct, even if another job just made it.
+    with suppress(FileExistsError):
+        link.symlink_to(target)

@@ -1,7 +1,7 @@
 """Starts components, restarts those that exit, and stops them in reverse order.
 
-A component reports progress with output lines that start with a *mark* (`LISTENING {json}`). The supervisor is generic;
-modules such as `kafka`, `router` and `gateway` describe each component as a `Part`.
+A component reports progress with output lines that start with a *milestone* (`LISTENING {json}`). The supervisor is
+generic; modules such as `kafka`, `router` and `gateway` describe each component as a `Part`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ MAX_BACKOFF = 5.0
 STABLE_SECONDS = 30.0
 """Uptime after which the backoff resets."""
 MAX_FALSE_STARTS = 3
-"""`wait_for` fails if a component exits this many times before printing the mark."""
+"""`wait_for` fails if a component exits this many times before printing the milestone."""
 
 
 @dataclass(frozen=True)
@@ -35,13 +35,13 @@ class Part:
 
     name: str
     command: Sequence[str]
-    marks: Sequence[str] = ()
+    milestones: Sequence[str] = ()
     """Prefixes of the output lines that report progress."""
     environment: Mapping[str, str] = field(default_factory=dict)
     stop_timeout: float = 15.0
     """Seconds between SIGTERM and SIGKILL."""
     stamp: str = ""
-    """Regular expression for the log prefix to strip before matching marks."""
+    """Regular expression for the log prefix to strip before matching milestones."""
     restart_delay: float = 0.0
     """The least number of seconds between an exit and the restart."""
 
@@ -108,8 +108,8 @@ class Supervisor:
         )
         supervised.thread.start()
 
-    def wait_for(self, name: str, mark: str, seconds: float) -> str:
-        """Wait until the component's current process prints the mark; return the rest of that line.
+    def wait_for(self, name: str, milestone: str, seconds: float) -> str:
+        """Wait until the component's current process prints the milestone; return the rest of that line.
 
         Raises:
             PartError: The wait timed out, or the component exited `MAX_FALSE_STARTS` times.
@@ -118,10 +118,11 @@ class Supervisor:
         with self._changed:
             false_starts_end = supervised.restarts + MAX_FALSE_STARTS
             self._changed.wait_for(
-                lambda: mark in supervised.reached or supervised.restarts >= false_starts_end, timeout=seconds
+                lambda: milestone in supervised.reached or supervised.restarts >= false_starts_end,
+                timeout=seconds,
             )
-            if mark in supervised.reached:
-                return supervised.reached[mark]
+            if milestone in supervised.reached:
+                return supervised.reached[milestone]
             failed = supervised.restarts >= false_starts_end
         what = (
             f"died {MAX_FALSE_STARTS} times while starting"
@@ -131,12 +132,12 @@ class Supervisor:
         last = f" (last output: {supervised.last_line[:300]})" if supervised.last_line else ""
         raise PartError(f"Component {name} {what}{last}: see {self._log(supervised)}.")
 
-    def wait_for_restart(self, name: str, restarts: int, mark: str, seconds: float) -> None:
-        """Wait until the restart count exceeds `restarts` and the current process has printed the mark."""
+    def wait_for_restart(self, name: str, restarts: int, milestone: str, seconds: float) -> None:
+        """Wait until the restart count exceeds `restarts` and the current process has printed the milestone."""
         supervised = self._parts[name]
         with self._changed:
             done = self._changed.wait_for(
-                lambda: supervised.restarts > restarts and mark in supervised.reached, timeout=seconds
+                lambda: supervised.restarts > restarts and milestone in supervised.reached, timeout=seconds
             )
         if not done:
             raise PartError(
@@ -221,9 +222,9 @@ class Supervisor:
             if line.strip():
                 supervised.last_line = line.strip()
             line = re.sub(f"^(?:{supervised.part.stamp})", "", line)
-            for mark in supervised.part.marks:
-                if line == mark or line.startswith(f"{mark} "):
-                    supervised.reached[mark] = line[len(mark) + 1 :]
+            for milestone in supervised.part.milestones:
+                if line == milestone or line.startswith(f"{milestone} "):
+                    supervised.reached[milestone] = line[len(milestone) + 1 :]
                     self._changed.notify_all()
 
     def _log(self, supervised: Supervised) -> Path:

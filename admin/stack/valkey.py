@@ -65,7 +65,7 @@ class ValkeyServer:
         command = [str(program)]
         for name, value in options.items():
             command += [f"--{name}", value]
-        return Part("valkey", command, marks=(STARTED,), stamp=_LOG_STAMP)
+        return Part("valkey", command, milestones=(STARTED,), stamp=_LOG_STAMP)
 
 
 def server_program() -> Path:

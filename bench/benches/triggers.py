@@ -24,7 +24,7 @@ from bench.router_job import NODES
 from bench.stacks import PARTITIONS, with_memory
 from bench.statistics import median, percentile
 from kafkaio.offsets import Offsets
-from routing.router_log import RouterLog
+from routing.supervision.router_log import RouterLog
 
 TRIGGERS = ("realtime", "microbatch", "available-now")
 _CONTINUOUS = TRIGGERS[:2]

@@ -21,7 +21,7 @@ class Deployment:
 
     stack: Stack
     targets: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """See `targets_of`."""
+    """By kind of fault, the components that it can hit."""
     relays: Mapping[str, KafkaRelay] = field(default_factory=dict)
     """By component."""
     spools: Mapping[str, Sequence[int]] = field(default_factory=dict)

@@ -24,7 +24,7 @@ from bench.chaos.plan import (
 from bench.chaos.roamer import Roamer, Visit
 from bench.chaos.timeline import Timeline
 from bench.chaos.traffic import Publisher, Subscriber
-from bench.chaos.verdict import Verdict
+from bench.chaos.verdict import SubscriberResult
 from edge.mqtt.errors import LocalProtocolError
 
 _PING_SECONDS = 20.0
@@ -37,7 +37,7 @@ class Outcome:
     options: Options
     injections: Sequence[Injection]
     published: int
-    verdicts: Sequence[Verdict]
+    verdicts: Sequence[SubscriberResult]
     violations: Sequence[str]
     """Everything that fails the run, including the verdicts' findings."""
     visits: dict[str, list[Visit]]

@@ -11,7 +11,7 @@ from bench.chaos.context import RunContext
 from bench.chaos.messages import Message, number_of
 from bench.chaos.plan import PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
-from bench.chaos.verdict import Arrival, Finding, SessionCheck, Verdict
+from bench.chaos.verdict import Arrival, Finding, SessionCheck, SubscriberResult
 from edge.mqtt.inflight import Delivery
 from edge.mqtt.packets import Publish, Subscription
 from edge.mqtt.reason_codes import ReasonCode
@@ -103,7 +103,7 @@ class Subscriber(Roamer):
     def __init__(self, context: RunContext, plan: SubscriberPlan, topics: Mapping[str, int]) -> None:
         super().__init__(context, plan.name, plan.version, is_persistent=plan.is_persistent)
         self.plan = plan
-        self.verdict = Verdict(plan.name)
+        self.verdict = SubscriberResult(plan.name)
         self._new_check = partial(
             SessionCheck, self.verdict, plan.wanted(topics), context.published, self._report
         )

@@ -36,7 +36,7 @@ class Finding:
 
 
 @dataclass
-class Verdict:
+class SubscriberResult:
     """The result for one subscriber, over all its sessions."""
 
     name: str
@@ -85,7 +85,7 @@ class SessionCheck:
 
     def __init__(
         self,
-        verdict: Verdict,
+        verdict: SubscriberResult,
         wanted: Mapping[str, int],
         published: Published,
         on_finding: Callable[[Finding], None],

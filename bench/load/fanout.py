@@ -112,7 +112,7 @@ async def measure(load: FanoutLoad) -> Measured:
     await asyncio.sleep(0.5)
     fan.close()
     await asyncio.sleep(0.2)
-    return recording.measured() | {"lost": fan.lost, "moments": recording.moments}
+    return recording.measured() | {"lost": fan.lost, "moments": recording.samples}
 
 
 if __name__ == "__main__":

@@ -137,7 +137,7 @@ async def measure(load: IngestLoad) -> Measured:
     for publisher in publishers:
         publisher.close()
     await asyncio.sleep(0.1)
-    return recording.measured() | {"moments": recording.moments}
+    return recording.measured() | {"moments": recording.samples}
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from bench.load.process import Measured
 from bench.processes import CpuMeter
 
-Moment = tuple[float, int, dict[str, float]]
+LogPosition = tuple[float, int, dict[str, float]]
 """A sample: monotonic time, messages since the load started, and CPU seconds since the recording started."""
 
 _SECONDS_BETWEEN = 0.1
@@ -28,16 +28,16 @@ class Recording:
         """
         self._count = count
         self._meter = CpuMeter({**watch, "generator": os.getpid()})
-        self.moments: list[Moment] = []
+        self.samples: list[LogPosition] = []
         self.note()
 
     def note(self) -> None:
         """Take a sample."""
-        self.moments.append((time.monotonic(), self._count(), self._meter.seconds()))
+        self.samples.append((time.monotonic(), self._count(), self._meter.seconds()))
 
     async def go_on(self, seconds: float) -> None:
         """Sample until the recording is `seconds` long."""
-        until = self.moments[0][0] + seconds
+        until = self.samples[0][0] + seconds
         while time.monotonic() < until:
             await asyncio.sleep(max(0.0, min(_SECONDS_BETWEEN, until - time.monotonic())))
             self.note()
@@ -45,23 +45,23 @@ class Recording:
     @property
     def seconds(self) -> float:
         """The time from the first sample to the last."""
-        return self.moments[-1][0] - self.moments[0][0]
+        return self.samples[-1][0] - self.samples[0][0]
 
     def measured(self) -> Measured:
         """The totals from the first sample to the last."""
-        return between(self.moments, self.moments[0][0], self.moments[-1][0])
+        return between(self.samples, self.samples[0][0], self.samples[-1][0])
 
 
-def between(moments: Sequence[Moment], since: float, until: float) -> Measured:
+def between(samples: Sequence[LogPosition], since: float, until: float) -> Measured:
     """The totals between two times, interpolated between samples.
 
     Raises:
         ValueError: The times are outside the recording or out of order.
     """
-    if not moments or not moments[0][0] <= since < until <= moments[-1][0]:
+    if not samples or not samples[0][0] <= since < until <= samples[-1][0]:
         raise ValueError("the interval is empty or was not recorded")
-    messages, cpu = _at(moments, since)
-    later_messages, later_cpu = _at(moments, until)
+    messages, cpu = _at(samples, since)
+    later_messages, later_cpu = _at(samples, until)
     return {
         "messages": later_messages - messages,
         "seconds": until - since,
@@ -69,12 +69,12 @@ def between(moments: Sequence[Moment], since: float, until: float) -> Measured:
     }
 
 
-def _at(moments: Sequence[Moment], at: float) -> tuple[float, dict[str, float]]:
-    after = next(place for place, moment in enumerate(moments) if moment[0] >= at)
-    time_after, messages, cpu = moments[after]
+def _at(samples: Sequence[LogPosition], at: float) -> tuple[float, dict[str, float]]:
+    after = next(place for place, sample in enumerate(samples) if sample[0] >= at)
+    time_after, messages, cpu = samples[after]
     if not after:
         return messages, cpu
-    time_before, messages_before, cpu_before = moments[after - 1]
+    time_before, messages_before, cpu_before = samples[after - 1]
     share = (at - time_before) / (time_after - time_before)
     return (
         messages_before + share * (messages - messages_before),

@@ -45,7 +45,7 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defa
     wants_result: bool = False
     """Whether the edge waits for `Committed`. If not, it may have acknowledged the record already."""
     exchange: Annotated[int, msgspec.Meta(ge=0, le=65_535)] = 0
-    """See `InboundMessage.exchange`."""
+    """The packet id of a persistent session's QoS 2 publish; otherwise 0."""
     spooled: SpoolPosition | None = None
     """Of messages from the spool, which have no `sequence`."""
 
@@ -55,10 +55,10 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defa
 
 
 def wrap(
-    message: messages.Request | messages.Event, boot: str, sequence: int = 0, epoch: int = 0
+    message: messages.Request | messages.Event, incarnation: str, sequence: int = 0, epoch: int = 0
 ) -> tuple[bytes, Headers]:
     """The value and headers of a request's or event's record."""
-    return messages.encode(message), [Envelope(type(message).__name__, boot, sequence, epoch).header()]
+    return messages.encode(message), [Envelope(type(message).__name__, incarnation, sequence, epoch).header()]
 
 
 def read_envelope(headers: Sequence[tuple[str, bytes | None]]) -> Envelope:

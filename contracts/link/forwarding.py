@@ -37,8 +37,8 @@ class Resume(msgspec.Struct, frozen=True, array_like=True):
     """The edge has all of the client's messages before this offset."""
     backlog_end: _Count
     """`BacklogSummary.end`. Messages before it come from the store, later ones from the log."""
-    marks: dict[int, int]
-    """`BacklogSummary.marks`, advanced by the messages that the edge has."""
+    deduplication: dict[int, int]
+    """`BacklogSummary.deduplication`, advanced by the messages that the edge has."""
 
 
 class Attach(msgspec.Struct, frozen=True, array_like=True, tag=True):
@@ -91,8 +91,8 @@ class BacklogSummary(msgspec.Struct, frozen=True, array_like=True):
     """The offsets that await PUBREL, ascending."""
     end: int
     """The backlog covers the log before this offset."""
-    marks: dict[int, int]
-    """The client's deduplication state there (`contracts.client_marks`)."""
+    deduplication: dict[int, int]
+    """The client's deduplication state there (`contracts.client_offsets`)."""
 
 
 class Delivery(msgspec.Struct, frozen=True, array_like=True):

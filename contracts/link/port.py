@@ -70,8 +70,6 @@ class InboundMessage:
     """Empty if no client published it."""
     exchange: int
     """The packet id of a persistent session's QoS 2 publish, otherwise 0. The coordinator logs that exchange."""
-    is_will: bool = False
-    """Whether it is the will of `connection_id`."""
 
     def __init__(
         self,

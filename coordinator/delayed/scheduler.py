@@ -8,18 +8,22 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection
 
+from typing_extensions import override
+
 from contracts import delayed_record, publish_record
 from contracts.consumer_groups import schedulers_group
 from contracts.link.port import InboundMessage, Result
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
-from coordinator.delayed.partition import DelayedPartition
-from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
+from coordinator.delayed.timer_queue import TimerQueue
+from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.records import Prepared
 from kafkaio import Message, TopicPartition
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.batches import last_per_key
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.ranges import RangeReader
-from kafkaio.records import record_headers
+from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
@@ -31,7 +35,39 @@ _BATCH_BYTES = 8 << 20  # their payloads are in memory meanwhile
 _IDLE = 0.5  # seconds that a poll may wait; only stopping depends on it
 
 
-class Scheduler(Role[DelayedPartition]):
+class DelayedPartition:
+    """The messages that wait in a partition of `tbmq.msg.delayed` that is assigned to this coordinator."""
+
+    def __init__(self, takeover: Takeover, topic: str) -> None:
+        """Load it. Raises `KafkaException`."""
+        self.number = takeover.partition
+        self.timers = TimerQueue()
+        self.next_offset = takeover.ends[topic]
+        """All records before it are in `timers`."""
+        # Batch by batch, because the waiting payloads need not fit into memory.
+        for records in takeover.reader.batches(topic, self.number, 0, self.next_offset):
+            for message in last_per_key([records]):
+                self.take(message)
+
+    def take(self, message: Message) -> None:
+        """Apply a record of the partition."""
+        _, offset = position_of(message)
+        self.next_offset = max(self.next_offset, offset + 1)
+        key = message.key() or b""
+        value = message.value()
+        if value is None:
+            self.timers.remove(key)
+            return
+        try:
+            delayed_record.decode_key(key)
+            due_ms = delayed_record.decode_due(record_headers(message))
+        except RecordError as error:
+            log.warning("Skipping delayed record %d:%d: %s", self.number, offset, error)
+            return
+        self.timers.put(key, due_ms, offset, len(value))
+
+
+class Scheduler(GroupRole[DelayedPartition]):
     """One for each coordinator."""
 
     def __init__(
@@ -55,17 +91,17 @@ class Scheduler(Role[DelayedPartition]):
         """Leave the group. Blocks."""
         self.worker.stop()
 
+    @override
     def load(self, takeover: Takeover) -> DelayedPartition:
-        """See `Role`."""
         return DelayedPartition(takeover, self._topics.delayed)
 
+    @override
     def idle_seconds(self, states: Collection[DelayedPartition]) -> float:
-        """See `Role`."""
         due = [at for one in states if (at := one.timers.next_due_ms) is not None]
         return min(max(min(due) - epoch_ms(), 0) / 1_000, _IDLE) if due else _IDLE
 
+    @override
     def process(self, batch: GroupBatch[DelayedPartition]) -> None:
-        """See `Role`."""
         for number, partition in batch.states.items():
             for record in batch.records.get(number, ()):
                 partition.take(record)

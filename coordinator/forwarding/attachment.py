@@ -7,13 +7,13 @@ from collections.abc import Iterable
 
 from msgspec.msgpack import encode
 
-from contracts.client_marks import advance_marks
+from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery
-from contracts.persisted_log import Backlog
+from contracts.persisted_log import PendingBacklog
 from contracts.persisted_record import Event, EventKind, Message
 
 _ENCODING_BYTES = 120  # per message: field names and the fields besides value and headers
-_MARK_BYTES = 10
+_OFFSET_BYTES = 10
 _MAX_MESSAGES, _MAX_BYTES = 1_000_000, 1 << 30  # whatever an edge asks for
 
 
@@ -32,7 +32,7 @@ class Attachment:
         self._max_bytes = min(attach.max_bytes, _MAX_BYTES)
         self._id = attach.attachment
         self._backlog_end = resume.backlog_end if resume else None
-        self._marks = dict(resume.marks) if resume else {}
+        self._deduplication = dict(resume.deduplication) if resume else {}
         self._queue: OrderedDict[int, tuple[Message, int | None]] = OrderedDict()
         self._held: list[tuple[Message | Event, int | None]] | None = None
         self._bytes = self._held_bytes = self._message_credit = self._byte_credit = self._cleared = 0
@@ -55,10 +55,10 @@ class Attachment:
         """Set live records aside from now on, while the caller reads everything before them."""
         self._held, self._held_bytes = [], 0
 
-    def loaded(self, backlog: Backlog[Message], end: int, marks: dict[int, int]) -> None:
+    def loaded(self, backlog: PendingBacklog[Message], end: int, deduplication: dict[int, int]) -> None:
         """Take the backlog and the deduplication state as of offset `end`, which may be ahead of the live records."""
         if self._backlog_end is None:
-            self._marks = dict(marks)
+            self._deduplication = dict(deduplication)
         else:  # the store may have dropped later messages
             end, self._held = self._backlog_end, None
         wanted = range(self.next_offset, end)
@@ -66,7 +66,7 @@ class Attachment:
         self._queue = OrderedDict((at, (one, None)) for at, one in backlog.pending.items() if at in wanted)
         self._bytes = sum(len(message.value) for message, _ in self._queue.values())
         received = sorted(at for at in backlog.received_offsets if at in wanted)
-        self._summary = BacklogSummary(max(self._queue, default=-1), received, end, marks)
+        self._summary = BacklogSummary(max(self._queue, default=-1), received, end, deduplication)
         self.replay((), end, is_last=True)
         self.is_reading = False
 
@@ -98,7 +98,7 @@ class Attachment:
             size = self._bytes + len(record.value)
             if self._queue and (len(self._queue) >= self.max_messages or size > self._max_bytes):
                 self._is_following, self.next_offset = False, record.offset
-            elif advance_marks(self._marks, record) and record.offset >= self._cleared:
+            elif advance_offsets(self._deduplication, record) and record.offset >= self._cleared:
                 self._queue[record.offset] = record, at_ms
                 self._bytes = size
         # Even without credit: the page's source offsets keep a later subscription from getting this message.
@@ -122,7 +122,7 @@ class Attachment:
             room -= size + _ENCODING_BYTES + len(encode(entry[0].headers))
         summary, self._summary = self._summary, None
         if summary is not None:
-            room -= _MARK_BYTES * len(summary.marks)
+            room -= _OFFSET_BYTES * len(summary.deduplication)
         behind = next(iter(self._queue), None if self._is_following else self.next_offset)
         return Delivery(self._id, messages, summary, self._cleared, behind), room
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
-from contracts.persisted_log import Backlog
+from contracts.persisted_log import PendingBacklog
 from contracts.persisted_record import Event, Message, encode_key
 from coordinator.forwarding.ranges import OffsetRangeReader
 from sluicemq.formats.errors import RecordError
@@ -17,7 +17,9 @@ from stores.port import ClientBacklog, Store
 log = logging.getLogger(__name__)
 
 
-def fold_backlog(key: str, stored: ClientBacklog, later: Iterable[Message | Event]) -> Backlog[Message]:
+def fold_backlog(
+    key: str, stored: ClientBacklog, later: Iterable[Message | Event]
+) -> PendingBacklog[Message]:
     """Apply the records after the store's position to a stored backlog."""
     records = []
     for one in stored.messages:
@@ -25,7 +27,7 @@ def fold_backlog(key: str, stored: ClientBacklog, later: Iterable[Message | Even
             records.append(persisted_record.decode(one.offset, encode_key(key), one.value, one.headers))
         except (RecordError, ValueError, TypeError, AttributeError) as error:  # also damaged header JSON
             log.warning("Skipping stored message %s: %s", one.offset, error)
-    backlog: Backlog[Message] = Backlog(received=stored.received)
+    backlog: PendingBacklog[Message] = PendingBacklog(received=stored.received)
     for record in (*records, *later):
         if isinstance(record, Message):
             backlog.add(record.offset, record)

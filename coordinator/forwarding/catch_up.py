@@ -8,7 +8,7 @@ from collections.abc import Callable
 from itertools import cycle
 
 from coordinator.forwarding.attachment import Attachment
-from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
 
@@ -27,7 +27,7 @@ class CatchUp:
     """
 
     def __init__(
-        self, cursor: Cursor, ranges: OffsetRangeReader, changed: Callable[[Attachment], None]
+        self, cursor: PersistedLogCursor, ranges: OffsetRangeReader, changed: Callable[[Attachment], None]
     ) -> None:
         self._cursor, self._ranges, self._changed = cursor, ranges, changed
         self._behind: set[Attachment] = set()

@@ -30,7 +30,7 @@ def decode_record(record: KafkaMessage) -> Message | Event | None:
     return found
 
 
-class Cursor:
+class PersistedLogCursor:
     """Finds the same duplicates as the sink if it starts at the store's position, and otherwise some of them."""
 
     def __init__(self, partition: int, stored: Position | None, counters: Counters) -> None:

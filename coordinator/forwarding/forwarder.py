@@ -11,7 +11,7 @@ from typing import NamedTuple
 from contracts.attachment_record import StreamUpdate
 from contracts.persisted_log import Position
 from coordinator.context import CoordinatorContext
-from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -94,7 +94,7 @@ class Forwarder:
                 owned.partition.tick(now)
 
     def _take_over(self, number: int, tenure: OwnershipTerm) -> None:
-        cursor = Cursor(number, tenure.start, self._counters)
+        cursor = PersistedLogCursor(number, tenure.start, self._counters)
         partition = ForwardedPartition(cursor, self._store, self._ranges, self._outlets, tenure.end)
         version = self._reader.change(Change.ADD, TopicPartition(self._topic, number, cursor.position))
         self._owned[number] = _Owned(tenure, partition, version)

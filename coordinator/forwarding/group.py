@@ -8,6 +8,8 @@ import threading
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from typing_extensions import override
+
 from contracts.attachment_record import AttachmentRecord, StreamUpdate
 from contracts.consumer_groups import forwarders_group
 from contracts.link import messages
@@ -16,7 +18,7 @@ from coordinator.context import CoordinatorContext
 from coordinator.forwarding.forwarder import Forwarder, OwnershipTerm
 from kafkaio import Message
 from kafkaio.batches import offset_of
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import OffsetsRewoundError
@@ -39,7 +41,7 @@ def check_position(topic: str, partition: int, stored: Position | None, end: int
         )
 
 
-class ForwarderRole(Role[OwnershipTerm]):
+class ForwarderRole(GroupRole[OwnershipTerm]):
     """Passes the assignment and the edges' requests to the forwarder in the event loop. It commits nothing."""
 
     def __init__(self, context: CoordinatorContext, store: Store, forwarder: Forwarder) -> None:
@@ -77,8 +79,8 @@ class ForwarderRole(Role[OwnershipTerm]):
         for number, records in batch.records.items():
             batch.states[number].next_offset = offset_of(records[-1]) + 1
 
-    def idle_seconds(self, states: Collection[OwnershipTerm]) -> float:  # noqa: ARG002
-        """See `Role`."""
+    @override
+    def idle_seconds(self, states: Collection[OwnershipTerm]) -> float:
         return _IDLE
 
     def rebalanced(self, *, is_lost: bool) -> None:

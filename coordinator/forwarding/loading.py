@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 
-from contracts.persisted_log import Backlog
+from contracts.persisted_log import PendingBacklog
 from contracts.persisted_record import Message
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.backlogs import fold_backlog
-from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.ranges import OffsetRangeReader
 from kafkaio import KafkaException
 from kafkaio.retried_batches import RetriedBatches
@@ -23,7 +23,11 @@ class BacklogLoader:
     """For one partition. Clients that attach together share one read of the log."""
 
     def __init__(
-        self, cursor: Cursor, store: Store, ranges: OffsetRangeReader, loaded: Callable[[Attachment], None]
+        self,
+        cursor: PersistedLogCursor,
+        store: Store,
+        ranges: OffsetRangeReader,
+        loaded: Callable[[Attachment], None],
     ) -> None:
         self._cursor, self._store, self._ranges, self._loaded = cursor, store, ranges, loaded
         self._batches: RetriedBatches[Attachment] = RetriedBatches(
@@ -56,16 +60,16 @@ class BacklogLoader:
         for attachment in attachments:
             if not attachment.is_closed:
                 position = stored[attachment.client_id].position
-                backlog, marks = backlogs[attachment.client_id]
-                attachment.loaded(backlog, max(end, position.next_offset if position else 0), marks)
+                backlog, deduplication = backlogs[attachment.client_id]
+                attachment.loaded(backlog, max(end, position.next_offset if position else 0), deduplication)
                 self._loaded(attachment)
 
     def _complete(
         self, stored: Mapping[str, ClientBacklog], end: int
-    ) -> dict[str, tuple[Backlog[Message], dict[int, int]]]:
+    ) -> dict[str, tuple[PendingBacklog[Message], dict[int, int]]]:
         starts = {client_id: backlog.position for client_id, backlog in stored.items()}
         later = self._ranges.read(self._cursor.partition, starts, end)
         return {
-            client_id: (fold_backlog(client_id, stored[client_id], records), marks)
-            for client_id, (records, marks) in later.items()
+            client_id: (fold_backlog(client_id, stored[client_id], records), deduplication)
+            for client_id, (records, deduplication) in later.items()
         }

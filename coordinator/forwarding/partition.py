@@ -11,7 +11,7 @@ from contracts.attachment_record import StreamUpdate
 from contracts.link.forwarding import Attach, Command, Credit
 from coordinator.forwarding.attachment import Attachment
 from coordinator.forwarding.catch_up import CatchUp
-from coordinator.forwarding.cursor import Cursor
+from coordinator.forwarding.cursor import PersistedLogCursor
 from coordinator.forwarding.loading import BacklogLoader
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -32,9 +32,9 @@ class ForwardedPartition:
     """Runs in the event loop. Everything it sends follows from the log, so two may overlap without fencing."""
 
     def __init__(
-        self, cursor: Cursor, store: Store, ranges: OffsetRangeReader, outlets: Outlets, end: int
+        self, cursor: PersistedLogCursor, store: Store, ranges: OffsetRangeReader, outlets: Outlets, end: int
     ) -> None:
-        """Args: `end` is the partition's end at the takeover; no page reports an earlier position."""
+        """`end` is the partition's end at the takeover; no page reports an earlier position."""
         self.cursor = cursor
         self._outlets, self._takeover_end = outlets, end
         self._loader = BacklogLoader(cursor, store, ranges, self._loaded)
@@ -126,8 +126,8 @@ class ForwardedPartition:
             del self._clients[client_id]
 
     def _close_stream(self, stream: Stream) -> None:
-        if self._streams.get((stream.node, stream.boot)) is stream:
-            del self._streams[stream.node, stream.boot]
+        if self._streams.get((stream.node, stream.incarnation)) is stream:
+            del self._streams[stream.node, stream.incarnation]
             self._due.discard(stream)
             for attachment in list(stream.attachments.values()):
                 self._detach(stream, attachment)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Event as Flag
 from typing import NamedTuple
 
-from contracts.client_marks import client_marks
+from contracts.client_offsets import client_offsets
 from contracts.persisted_log import Position, Repeats
 from contracts.persisted_record import Event, EventKind, Message, encode_key
 from coordinator.forwarding.cursor import decode_record
@@ -25,8 +25,8 @@ class Tail(NamedTuple):
     """One client's part of the log after the store's position."""
 
     records: list[Message | Event]
-    marks: dict[int, int]
-    """Its deduplication state after them (`contracts.client_marks`)."""
+    deduplication: dict[int, int]
+    """Its deduplication state after them (`contracts.client_offsets`)."""
 
 
 class OffsetRangeReader:
@@ -68,7 +68,7 @@ class OffsetRangeReader:
             if record.client_id in starts and _begin(starts[record.client_id]) in new_from:
                 _collect(found[record.client_id], record)
         return {
-            client_id: Tail(list(found[client_id].values()), client_marks(views[_begin(start)], client_id))
+            client_id: Tail(list(found[client_id].values()), client_offsets(views[_begin(start)], client_id))
             for client_id, start in starts.items()
         }
 

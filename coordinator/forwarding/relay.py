@@ -27,7 +27,7 @@ class Relay:
     def __init__(
         self, services: Services, topic: KafkaTopic, writer: BestEffortWriter, forwarder: Forwarder | None
     ) -> None:
-        """Args: `topic` is `tbmq.client.attachments`; requests for `forwarder`, in this process, skip it."""
+        """`topic` is `tbmq.client.attachments`; requests for `forwarder`, in this process, skip it."""
         self._topic, self._writer, self._forwarder = topic, writer, forwarder
         self._heartbeats: list[dict[Peer, StreamUpdate]] = [{} for _ in range(topic.partitions)]
         self._timer: asyncio.TimerHandle | None = None
@@ -64,7 +64,7 @@ class Relay:
                 request.partition,
             )
             return
-        position = peer.node, peer.boot, request.stream, request.sequence
+        position = peer.node, peer.incarnation, request.stream, request.sequence
         self._heartbeats[request.partition][peer] = StreamUpdate(*position)
         self._send(request.partition, [StreamUpdate(*position, request.commands)])
 

@@ -24,7 +24,7 @@ class Stream:
     """The attachments of one edge incarnation in one partition."""
 
     def __init__(self, partition: int, opening: StreamUpdate, now: float) -> None:
-        self.node, self.boot, self.id = opening.node, opening.boot, opening.stream
+        self.node, self.incarnation, self.id = opening.node, opening.boot, opening.stream
         self.attachments: dict[str, Attachment] = {}
         self.due: OrderedDict[Attachment, int] = OrderedDict()
         """Those that the next pages cover, in turn, each with the cursor's position when it became due."""
@@ -61,7 +61,7 @@ class Stream:
         """The next frame."""
         self._next_frame += 1
         return Frame(
-            self.boot, self._partition, self.id, self._next_frame - 1, self._writer, page, is_partial
+            self.incarnation, self._partition, self.id, self._next_frame - 1, self._writer, page, is_partial
         )
 
     def fragments(self, page: Page) -> list[Frame]:

@@ -29,5 +29,5 @@ class IntakePartition:
 
     @property
     def next_offset(self) -> int:
-        """See `PartitionState`."""
+        """The first record of the inbox that has not been applied."""
         return self.inbox.next_offset

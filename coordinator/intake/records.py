@@ -92,13 +92,13 @@ def _content(
     return record.value() or b""
 
 
-def _spooled(record: Message, node: str, boot: str, first: SpoolPosition) -> list[Entry]:
+def _spooled(record: Message, node: str, incarnation: str, first: SpoolPosition) -> list[Entry]:
     """If one of the messages has to wait, the record is read again and those before it are skipped as duplicates."""
     entries: list[Entry] = []
     before = offset_of(record) - 1
     for sequence, (ms, key, value, headers) in enumerate(unpack(record.value()), first.sequence):
         position = SpoolPosition(first.stream, sequence, first.at_ms + ms, first.is_oldest and not entries)
-        envelope = Envelope(PUBLISH, boot, spooled=position)
+        envelope = Envelope(PUBLISH, incarnation, spooled=position)
         try:
             entries.append(Entry(before, envelope, read_publish(key, value, headers, node, envelope)))
         except ContractError as error:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from typing_extensions import override
 
 from contracts.consumer_groups import intake_group
 from contracts.kafka_topics import KafkaTopics
@@ -14,7 +16,6 @@ from contracts.link.port import InboundMessage, Result
 from contracts.partitioner import partition_of
 from coordinator.context import CoordinatorContext
 from coordinator.intake.commits import Commits
-from coordinator.intake.expiry import expired
 from coordinator.intake.partition import IntakePartition
 from coordinator.intake.peers import Epochs, RemotePeers
 from coordinator.intake.reader import SourceReader
@@ -23,19 +24,23 @@ from coordinator.intake.sources import Effects, Source, Uplink
 from coordinator.node_topics import node_topic
 from coordinator.publishing.service import PublishingService
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio import KafkaException
+from kafkaio.edge_records import read_edges
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
-from kafkaio.ranges import RangeReader
+from kafkaio.topic_cache import TopicCache
 from sluicemq.formats.message_topics import NODE_ID_PATTERN
 
 _IDLE = 0.2  # seconds that a poll may wait; only rebalances, leases and stopping depend on it
 _SWEEP = 0.2  # seconds between looks at the edges without records, so that a batch costs nothing for them
 _RETRY = 1.0  # seconds before a source that cannot proceed is read again
 _NO_MESSAGE = Result()
+_SUSPECT = 1 / 3  # of the lease: two missed heartbeats
+_CHECKS = 20  # per lease while an edge is suspect, so that a shorter outage of Kafka is noticed too
 
 
-class Intake(Role[IntakePartition]):
+class Intake(GroupRole[IntakePartition]):
     """One for each coordinator."""
 
     def __init__(
@@ -76,16 +81,16 @@ class Intake(Role[IntakePartition]):
         self._commits.close()
         self._loop.call_soon_threadsafe(self._peers.update, {}, {})
 
+    @override
     def load(self, takeover: Takeover) -> IntakePartition:
-        """See `Role`."""
         return IntakePartition(takeover, self._topics, self._new_uplink)
 
     def idle_seconds(self, states: Collection[IntakePartition]) -> float:
-        """See `Role`. While there are partitions, `process` does the waiting."""
+        """See `GroupRole`. While there are partitions, `process` does the waiting."""
         return 0.0 if states else _IDLE
 
     def process(self, batch: GroupBatch[IntakePartition]) -> None:
-        """See `Role`. After a failure, all partitions are reloaded."""
+        """See `GroupRole`. After a failure, all partitions are reloaded."""
         uplinks: list[Uplink] | None = None
         if batch.states != self._swept or time.monotonic() >= self._sweep_at:
             uplinks = self._sweep(batch.states)
@@ -134,10 +139,7 @@ class Intake(Role[IntakePartition]):
 
     def _was_removed(self, node: str, partition: int) -> bool:
         """Whether `sluicemq nodes remove` has deleted an edge's record, so that its id now names a new edge."""
-        topic = self._topics.edges
-        end = Offsets(self._context.kafka, committed=False).end(topic, partition)
-        records = RangeReader(self._context.kafka).latest(topic, partition, 0, end)
-        return not any(one.key() == node.encode() and one.value() is not None for one in records)
+        return node not in read_edges(self._context.kafka, self._topics, [partition])
 
     def _new_uplink(self, node: str, state: EdgeRecord) -> Uplink:
         return Uplink(
@@ -188,3 +190,31 @@ class Intake(Role[IntakePartition]):
 def _epoch(uplink: Uplink) -> tuple[str, int] | None:
     """The incarnation and epoch of an edge that is being served."""
     return (uplink.state.boot, uplink.state.epoch) if uplink.is_announced and uplink.state.lease_ms else None
+
+
+def expired(uplinks: Iterable[Uplink], offsets: Offsets, cache: TopicCache) -> set[Uplink]:
+    """Call it regularly for the uplinks without new records. It may query Kafka once, and restart leases."""
+    now = time.monotonic()
+    suspects = [uplink for uplink in uplinks if _is_due(uplink, now)]
+    try:
+        ends = offsets.ends_of(
+            [(uplink.topic, 0) for uplink in suspects if cache.problem(uplink.topic) is None]
+        )
+    except KafkaException:
+        ends = {}
+    for uplink in suspects:
+        uplink.checked_at = now
+        is_deleted = bool(cache.names) and uplink.topic not in cache.names
+        end = ends.get((uplink.topic, 0))
+        if not is_deleted and (end is None or end > uplink.next_offset):
+            uplink.heard_at = now
+    return {uplink for uplink in suspects if now - uplink.heard_at > uplink.state.lease_ms / 1_000}
+
+
+def _is_due(uplink: Uplink, now: float) -> bool:
+    lease = uplink.state.lease_ms / 1_000
+    return (
+        bool(lease)
+        and now - uplink.heard_at >= lease * _SUSPECT
+        and now - uplink.checked_at >= lease / _CHECKS
+    )

@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from typing_extensions import override
+
 from contracts import session_event
 from contracts.link import messages
 from contracts.link.envelope import Envelope, SpoolPosition
@@ -25,7 +27,7 @@ from contracts.link.port import BEST_EFFORT, FENCED, InboundMessage, Log, Result
 from contracts.session_event import ConnectionEnded, DisconnectWanted
 from contracts.wall_clock import epoch_ms
 from coordinator.intake.records import Entry, LogRecord, read_inbox, read_uplink
-from coordinator.publishing.batch_publisher import Prepared
+from coordinator.publishing.records import Prepared
 from kafkaio import Message
 from sluicemq.formats.errors import ContractError
 
@@ -36,7 +38,7 @@ MAX_FENCED = 1_000
 MAX_STREAMS = 32
 """A restored spool is deduplicated if its messages are from the edge's last so many runs."""
 _ACCEPTED = Result()
-_UNKNOWN_BOOT = "fenced"  # the owner then keeps the will, and assumes that a full window was in flight
+_UNKNOWN_INCARNATION = "fenced"  # the owner then keeps the will, and assumes that a full window was in flight
 
 
 @dataclass
@@ -114,7 +116,7 @@ class Uplink(Source):
         coordinator: str,
         is_clean_at: Callable[[str, bytes], bool],
     ) -> None:
-        """Args: `is_clean_at` says whether a subscription key holds a clean session's subscription on a node."""
+        """`is_clean_at` says whether a subscription key holds a clean session's subscription on a node."""
         super().__init__(topic, 0, state.next_offset)
         self.node, self.state = node, state
         self.is_announced = not state.lease_ms
@@ -123,12 +125,12 @@ class Uplink(Source):
         self.unanswerable_since: float | None = None
         self._coordinator, self._is_clean_at = coordinator, is_clean_at
 
+    @override
     def read(self, record: Message) -> list[Entry]:
-        """See `Source`."""
         return read_uplink(record, self.node)
 
+    @override
     def is_duplicate(self, entry: Entry) -> bool:
-        """See `Source`."""
         position = entry.envelope.spooled
         return position is not None and position.sequence <= self.state.streams.get(position.stream, 0)
 
@@ -225,13 +227,13 @@ class Uplink(Source):
             return has_lease and record.value is None and self._is_clean_at(self.node, record.key)
         return record.log is Log.RETURNED_SHARES
 
-    def _fence(self, boot: str, fence: Fence, effects: Effects) -> None:
+    def _fence(self, incarnation: str, fence: Fence, effects: Effects) -> None:
         """End a connection on the edge's behalf. All that it wrote before the fence has taken effect."""
         state = self.state
-        if boot != state.boot or not state.lease_ms or fence.connection_id in state.fenced:
+        if incarnation != state.boot or not state.lease_ms or fence.connection_id in state.fenced:
             return
         state.fenced.add(fence.connection_id)
-        ended = ConnectionEnded(self.node, _UNKNOWN_BOOT, fence.connection_id, None, epoch_ms())
+        ended = ConnectionEnded(self.node, _UNKNOWN_INCARNATION, fence.connection_id, None, epoch_ms())
         effects.records.append(
             LogRecord(Log.SESSION_EVENTS, fence.client_id.encode(), session_event.encode(ended), [])
         )

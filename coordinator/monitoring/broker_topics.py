@@ -40,7 +40,7 @@ class BrokerTopics(Periodic):
         publish: Callable[[InboundMessage], None],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Args: `interval` is that of the load averages, which keep changing for hours after any traffic."""
+        """`interval` is that of the load averages, which keep changing for hours after any traffic."""
         super().__init__(min(interval, _LONGEST_INTERVAL), self.update)
         self._node, self._live_nodes, self._retained, self._clock = node, live_nodes, retained, clock
         self._publisher = SystemPublisher(node, publish, retain=True)

@@ -25,12 +25,12 @@ class KafkaCheck:
     def __init__(
         self, kafka: Kafka, cache: TopicCache, topics: Sequence[str], stalled_for: Callable[[], float]
     ) -> None:
-        """Args: `stalled_for` returns for how many seconds no pending append has been acknowledged."""
+        """`stalled_for` returns for how many seconds no pending append has been acknowledged."""
         self._round_trip, self._cache, self._topics = round_trip(kafka), cache, topics
         self._stalled_for = stalled_for
 
     def __call__(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Why Kafka is not usable, or None."""
         if (seconds := self._stalled_for()) > self._round_trip.limit(STALLED_SECONDS):
             reason = "Kafka acknowledges nothing: publishes wait, and are not acknowledged to their clients"
             return Failure(reason, time.time() - seconds)
@@ -52,7 +52,7 @@ class StoreCheck:
         self._partitions: Iterable[int] = ()
 
     def __call__(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Why the session store is not usable, or None."""
         try:
             if self._opened is None:
                 self._opened = open_store(self._url, prefix=self._prefix), LogLag(self._kafka, self._topic)

@@ -42,7 +42,7 @@ def router_indicators(counters: Counters, probing: Prober, view: RouterView) -> 
 
 
 def router_failure(probing: Prober) -> Failure | None:
-    """See `telemetry.health.Check`."""
+    """Whether a probe has waited too long for the router."""
     seconds = probing.waiting_for or 0.0
     if not probing.has_answer:
         return Failure("the router has not answered a probe yet", time.time() - seconds)

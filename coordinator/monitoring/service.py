@@ -39,7 +39,7 @@ class MonitoringService:
         checks: Mapping[str, Check],
         store_id: Callable[[], str | None],
     ) -> None:
-        """Args: `essential_topics` must be available for readiness; `checks` are those of the other components."""
+        """`essential_topics` must be available for readiness; `checks` are those of the other components."""
         config, counters, appender, services = (
             context.config,
             context.counters,

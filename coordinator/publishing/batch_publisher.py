@@ -7,25 +7,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import NamedTuple
 
 from contracts import delayed_record, retained_record, session_event
 from contracts.link.port import InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
-from contracts.publish_record import packet_id_header
 from contracts.record_sizes import ENVELOPE_BYTES, packet_limit, record_bytes
 from contracts.session_event import ExchangeBegun, ExchangeConfirmed
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.delayed_publisher import DelayedPublisher, DelayedSlot, SpooledMessage
+from coordinator.publishing.delayed_publisher import DelayedPublisher, SpooledMessage
+from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
 from coordinator.subscriptions.pending_routes import RoutesTooLargeError
-from coordinator.subscriptions.route_headers import Header, RouteHeaders
+from coordinator.subscriptions.route_headers import RouteHeaders
 from kafkaio import KafkaError, Message
 from kafkaio.producing import OnDelivery
 from kafkaio.record_limits import record_limit
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
 from sluicemq.formats.errors import TopicError
-from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
+from sluicemq.formats.headers import Headers
 from sluicemq.formats.message_topics import MAX_PACKET_BYTES
 from sluicemq.formats.topics import DELAYED_PREFIX
 from sluicemq.kafka.errors import KafkaNotReadyError
@@ -37,23 +36,13 @@ _Position = tuple[int, int]
 _ADDED_BYTES = 512  # headers may grow after an edge has accepted a message: the scheduler adds its node id
 
 
-class Prepared(NamedTuple):
-    """A message that is ready to be written."""
-
-    message: InboundMessage
-    routes: Header | None = None
-    subscriptions_read: Header | None = None
-    """Set if it is to be retained: how far the subscription log had been read for `routes`."""
-    slot: DelayedSlot | None = None
-    """Set if it goes to `tbmq.msg.delayed`."""
-
-
 class BatchPublisher:
     """For one thread. Methods block, and raise `KafkaException` or `KafkaNotReadyError`; abort the transaction then."""
 
     def __init__(self, context: CoordinatorContext, routes: RouteHeaders, delaying: DelayedPublisher) -> None:
         self._kafka, self._topics, self._partitioner = context.kafka, context.topics, context.partitioner
         self._routes, self._delaying = routes, delaying
+        self._records = PublishRecords(context.topics, context.partitioner)
         self._max_bytes = MAX_PACKET_BYTES + ENVELOPE_BYTES + _ADDED_BYTES
 
     @property
@@ -123,12 +112,14 @@ class BatchPublisher:
             if position is None or read is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
             key, report = message.topic.encode(), partial(delivered, index) if delivered else None
-            self._retain(transaction, key, message.payload, [*message.headers, read], position, report)
+            self._retain(
+                transaction, key, message.payload, retained_headers(message.headers, read), position, report
+            )
 
     def retain(self, transaction: Transaction, record: Message) -> None:
         """Write the retained record of a publish that is already in `tbmq.msg.all`."""
         headers = [(name, value or b"") for name, value in record_headers(record)]
-        headers.append(self._routes.subscriptions_read)
+        headers = retained_headers(headers, self._routes.subscriptions_read)
         self._retain(transaction, record.key() or b"", record.value(), headers, position_of(record))
 
     def _delay(self, message: InboundMessage, earlier: int) -> Prepared | Result:
@@ -145,19 +136,10 @@ class BatchPublisher:
         )
 
     def _produce(self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None) -> None:
-        message = prepared.message
-        if prepared.slot is None:
-            topic, key, last = self._topics.publishes, message.topic.encode(), prepared.routes
-            partition = self._partitioner.for_producer(key)
-        else:
-            topic = self._topics.delayed
-            key, partition, last = prepared.slot
+        message, routes, _, slot = prepared
+        topic, key, headers, partition = self._records.of(message, routes, slot)
+        if slot is not None:
             self._delaying.quota.reserve(key)
-        headers = (
-            [*message.headers, packet_id_header(message.exchange)] if message.exchange else message.headers
-        )
-        if last:
-            headers = [*headers, last]
         transaction.produce(topic, message.payload, key, headers, partition, delivered)
 
     def _retain(
@@ -170,7 +152,7 @@ class BatchPublisher:
         delivered: OnDelivery | None = None,
     ) -> None:
         """An empty payload deletes [MQTT-3.3.1-5], [MQTT-3.3.1-6]."""
-        headers = [*retained_headers(headers), retained_record.id_header(*position)]
+        headers = [*headers, retained_record.id_header(*position)]
         transaction.produce(self._topics.retained, payload or None, key, headers, on_delivery=delivered)
 
     def _log_exchange(
@@ -189,8 +171,3 @@ class BatchPublisher:
             transaction.produce(
                 self._topics.session_requests, session_event.encode(event), key, on_delivery=delivered
             )
-
-
-def retained_headers(headers: Headers) -> Headers:
-    """The headers that a publish shares with its retained record."""
-    return [header for header in headers if header[0] not in (PACKET_ID, WILL, ROUTES)]

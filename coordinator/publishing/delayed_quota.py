@@ -16,7 +16,7 @@ class DelayedQuota:
     """Counts this node's messages as they are written, and other nodes' as they are read. Any thread may use it."""
 
     def __init__(self, limit: int, clock: Callable[[], float] = time.monotonic) -> None:
-        """Args: a `limit` of 0 allows any number."""
+        """A `limit` of 0 allows any number."""
         self._limit, self._clock = limit, clock
         self._stored: set[bytes] = set()
         self._reserved_until: OrderedDict[bytes, float] = OrderedDict()

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from contracts.link.port import FENCED, Done
 from contracts.record_sizes import record_bytes
-from coordinator.publishing.batch_publisher import Prepared
 from coordinator.publishing.node_transactions import NodeTransactions, Record, Results
+from coordinator.publishing.records import Prepared
 from kafkaio.groups.stalls import Stalls
 from telemetry.health import Failure
 
@@ -32,11 +32,11 @@ class FencedWriter:
     """Runs in the event loop. A write takes effect once, unless it is rejected or `FENCED`. Messages stay in order."""
 
     def __init__(self, open_transactions: Callable[[Callable[[], bool]], NodeTransactions]) -> None:
-        """Args: `open_transactions` gets a function that says whether the writer is stopping."""
+        """`open_transactions` gets a function that says whether the writer is stopping."""
         self._stopping = threading.Event()
         self._transactions = open_transactions(self._stopping.is_set)
         self._thread = ThreadPoolExecutor(1, "fenced-writer")
-        self._stalls = Stalls("QoS 2 and wills")
+        self._stalls = Stalls("QoS 2 and discards")
         self._queue: deque[_Write] = deque()
         self._has_work = asyncio.Event()
         self._task: asyncio.Task[None] | None = None

@@ -16,7 +16,8 @@ from contracts import session_event
 from contracts.link.port import Result
 from coordinator.context import CoordinatorContext
 from coordinator.fencing import node_transactional_id
-from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
+from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.records import Prepared
 from kafkaio import KafkaError, Message, Producer
 from kafkaio.offsets import Offsets
 from kafkaio.producing import OnDelivery, RecordHeaders, produce_blocking

@@ -23,7 +23,7 @@ class PostponedPublishes:
     """One queue for each connection that waits."""
 
     def __init__(self, routes: PendingRoutes, retry: Callable[[InboundMessage], None]) -> None:
-        """Args: `retry` gets the head of a queue once its routes fit, and must pass it to `resume_or_add`."""
+        """`retry` gets the head of a queue once its routes fit, and must pass it to `resume_or_add`."""
         self._routes, self._retry = routes, retry
         self._loop = asyncio.get_running_loop()
         self.queues: dict[str, list[InboundMessage]] = {}

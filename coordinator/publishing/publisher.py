@@ -3,7 +3,7 @@
 A message passes the barrier, gets its pending routes (I2) and is appended. One with RETAIN then also goes to
 `tbmq.msg.retained` before it is settled (I9).
 
-A will, or QoS 2 of a persistent session, goes to the `FencedWriter` instead, which has its own producer. To keep its
+QoS 2 of a persistent session goes to the `FencedWriter` instead, which has its own producer. To keep its
 connection's order (I3), it waits for that connection's appends, and later messages follow it until all are committed.
 """
 
@@ -17,10 +17,10 @@ from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.record_sizes import record_bytes, room_for_routes
 from coordinator.context import CoordinatorContext
-from coordinator.publishing.batch_publisher import Prepared, retained_headers
 from coordinator.publishing.delayed_publisher import DelayedPublisher
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.postponed import PostponedPublishes
+from coordinator.publishing.records import Prepared, PublishRecords, retained_headers
 from coordinator.retained.writing import RetainedWriter
 from coordinator.subscriptions.pending_routes import PendingRoutes, RoutesTooLargeError
 from coordinator.subscriptions.route_headers import Header
@@ -46,8 +46,7 @@ class Publisher:
         delaying: DelayedPublisher,
         fenced: FencedWriter,
     ) -> None:
-        self._topic, self._delayed_topic = context.topics.publishes, context.topics.delayed
-        self._appender, self._partition = context.appender, context.partitioner.for_producer
+        self._appender, self._records = context.appender, PublishRecords(context.topics, context.partitioner)
         self._routes, self._retained, self._delaying = routes, retained, delaying
         self._barrier = make_barrier(self._release)
         self.publish = self._barrier.enter
@@ -85,7 +84,7 @@ class Publisher:
                     message.settle(FENCED)
                 elif is_delayed and not self._delaying.quota.has_room():
                     message.settle(DELAYED_QUOTA_EXCEEDED)
-                elif message.exchange or message.is_will or connection_id in committing:
+                elif message.exchange or connection_id in committing:
                     self._commit(self._prepare(message, is_delayed=is_delayed))
                 else:
                     (self._delay if is_delayed else self._append)(message)
@@ -110,18 +109,12 @@ class Publisher:
     # without a transaction
 
     def _append(self, message: InboundMessage) -> None:
-        key, headers, routes = message.topic.encode(), message.headers, self._routes_header(message)
+        topic, key, headers, partition = self._records.of(message, self._routes_header(message))
         retained = None
         if message.retain:  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
-            retained = [*retained_headers(headers), self._retained.read_header()]
-        self._appender.append(
-            self._topic,
-            message.payload,
-            key,
-            [*headers, routes] if routes else headers,
-            partial(self._appended, message, retained),
-            self._partition(key),
-        )
+            retained = retained_headers(message.headers, self._retained.read_header())
+        appended = partial(self._appended, message, retained)
+        self._appender.append(topic, message.payload, key, headers, appended, partition)
 
     def _appended(
         self, message: InboundMessage, retained: Headers | None, error: KafkaError | None, record: Message
@@ -138,16 +131,14 @@ class Publisher:
 
     def _delay(self, message: InboundMessage) -> None:
         quota = self._delaying.quota
-        key, partition, due = self._delaying.slot(message.topic)
+        topic, key, headers, partition = self._records.of(message, None, self._delaying.slot(message.topic))
 
         def appended(error: KafkaError | None, _record: Message) -> None:
             if error is not None:
                 quota.cancel(key)
             self._settle(message, Result(), error)
 
-        self._appender.append(
-            self._delayed_topic, message.payload, key, [*message.headers, due], appended, partition
-        )
+        self._appender.append(topic, message.payload, key, headers, appended, partition)
         quota.reserve(key)
 
     def _settle(self, message: InboundMessage, result: Result, error: KafkaError | None) -> None:

@@ -27,7 +27,7 @@ class Qos2Recovery:
     def __init__(
         self, search: ExchangeSearch, retain: Callable[[Collection[Message]], Awaitable[None]]
     ) -> None:
-        """Args: `retain` writes the retained records that the found messages still lack."""
+        """`retain` writes the retained records that the found messages still lack."""
         self._search, self._retain = search, retain
         self._thread = ThreadPoolExecutor(1, "qos2-recovery")
         self._batches: RetriedBatches[_Waiting] = RetriedBatches(

@@ -12,7 +12,7 @@ from contracts.retained_view import Retained, RetainedView
 _AT_ONCE = 100  # messages per filter that are looked up when the read opens
 
 
-class Cursor:
+class RetainedCursor:
     """Walks the matches of each filter in turn.
 
     A filter's first matches are those of the snapshot. A later one is left out if it is replaced or deleted before
@@ -20,7 +20,7 @@ class Cursor:
     """
 
     def __init__(self, view: RetainedView, query: ReadRetained, snapshot: Snapshot, *, queued: bool) -> None:
-        """Args: `queued` selects the copies for a persistent session's log, instead of those for pages."""
+        """`queued` selects the copies for a persistent session's log, instead of those for pages."""
         self._query, self._snapshot, self._queued = query, snapshot, queued
         filters = [one for one in query.filters if not queued or (query.is_persistent and one.qos)]
         self._walks = deque((one, _look_ahead(view.find(one.filter))) for one in filters)

@@ -15,7 +15,7 @@ from contracts.persisted_record import encode_key
 from contracts.retained_record import COPIES, RetainedRecord, encode_copy_headers
 from contracts.retained_view import Retained
 from contracts.wall_clock import epoch_ms
-from coordinator.retained.cursor import Cursor
+from coordinator.retained.cursor import RetainedCursor
 from kafkaio import KafkaError, KafkaException, Message
 from kafkaio.appender import Appender
 from kafkaio.records import position_of
@@ -32,7 +32,7 @@ class _Job:
     """The copies of one read."""
 
     query: ReadRetained
-    cursor: Cursor
+    cursor: RetainedCursor
     done: Callable[[int], None]
     end: int = 0
     """The offset after the last durable copy."""
@@ -58,7 +58,7 @@ class QueuedCopies:
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _Queue] = {}
 
-    def add(self, query: ReadRetained, cursor: Cursor, done: Callable[[int], None]) -> None:
+    def add(self, query: ReadRetained, cursor: RetainedCursor, done: Callable[[int], None]) -> None:
         """Append a cursor's copies. Once Kafka has answered for all, call back with the offset after the last."""
         queue = self._queues.setdefault(query.client_id, _Queue(deque()))
         queue.jobs.append(_Job(query, cursor, done))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -16,9 +17,10 @@ from contracts.link.retained import (
     Snapshot,
     filter_weight,
 )
+from contracts.publish_record import NO_PROPERTIES, PublishRecord, property_headers
+from contracts.record_sizes import record_bytes
 from contracts.retained_view import RetainedView
-from coordinator.retained.cursor import Cursor
-from coordinator.retained.pages import fill_page
+from coordinator.retained.cursor import RetainedCursor
 from coordinator.retained.queued_copies import QueuedCopies
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.services import Answer, Peer
@@ -43,8 +45,8 @@ class ReadSources:
 class _Read:
     id: int
     snapshot: Snapshot
-    paged: Cursor
-    queued: Cursor | None
+    paged: RetainedCursor
+    queued: RetainedCursor | None
     """None once the copies for a persistent session are durable."""
     weight: int
     answer: Answer
@@ -121,8 +123,8 @@ class PeerReads:
             snapshot = sources.snapshot()
             sources.recent.watch(query.filters, partial(self._missed, query.read_id))
             if query.is_persistent:
-                queued = Cursor(sources.view, query, snapshot, queued=True)
-        paged = Cursor(sources.view, query, snapshot, queued=False)
+                queued = RetainedCursor(sources.view, query, snapshot, queued=True)
+        paged = RetainedCursor(sources.view, query, snapshot, queued=False)
         weight = sum(filter_weight(one.filter) for one in query.filters)
         read = self._busy[query.read_id] = _Read(query.read_id, snapshot, paged, queued, weight, answer)
         if queued is not None:
@@ -159,3 +161,43 @@ class PeerReads:
     def _missed(self, read_id: int) -> None:
         if not self._peer.is_closed:
             self._peer.emit(RetainedMissed(read_id))
+
+
+def fill_page(
+    cursor: RetainedCursor,
+    max_bytes: int,
+    done: Callable[[list[RetainedCopy]], None],
+    *,
+    may_be_empty: bool = False,
+) -> None:
+    """Call `done`, perhaps at once, with the copies that fit. The first always fits, unless `may_be_empty`."""
+    _fill(cursor, [], max_bytes, done, may_be_empty)
+
+
+def _fill(
+    cursor: RetainedCursor,
+    copies: list[RetainedCopy],
+    room: int,
+    done: Callable[[list[RetainedCopy]], None],
+    may_be_empty: bool,
+) -> None:
+    while (found := cursor.peek()) is not None:
+        wanted, retained = found
+        record = retained.record
+        room -= _size(record)
+        if room < 0 and (copies or may_be_empty):
+            break
+        qos = min(record.qos, wanted.qos)
+        properties = None if record.properties is NO_PROPERTIES else record.properties
+        position = retained.partition, retained.offset
+        copies.append(RetainedCopy(wanted.index, record.topic, record.payload, qos, *position, properties))
+        cursor.advance()
+    if found is None and not cursor.is_done:
+        asyncio.get_running_loop().call_soon(_fill, cursor, copies, room, done, may_be_empty)
+    else:
+        done(copies)
+
+
+def _size(record: PublishRecord) -> int:
+    headers = () if record.properties is NO_PROPERTIES else property_headers(record.properties)
+    return record_bytes(record.topic.encode(), record.payload, headers)

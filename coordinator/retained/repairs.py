@@ -28,7 +28,7 @@ class Repairs:
     """Writes and schedules repairs."""
 
     def __init__(self, writer: RetainedWriter, counters: Counters, serves: Callable[[str], bool]) -> None:
-        """Args: `serves` returns whether this coordinator writes a node's publishes."""
+        """`serves` returns whether this coordinator writes a node's publishes."""
         self._writer, self._counters, self._serves = writer, counters, serves
         self._loop = asyncio.get_running_loop()
         self._scheduled: dict[str, asyncio.TimerHandle] = {}

@@ -38,7 +38,7 @@ class RetainedService:
     """Accepts reads from its construction on; they wait at the barrier until `start` has loaded the log."""
 
     def __init__(self, context: CoordinatorContext, subscriptions_read: Callable[[], dict[int, int]]) -> None:
-        """Args: `subscriptions_read` returns this coordinator's positions in the subscription log."""
+        """`subscriptions_read` returns this coordinator's positions in the subscription log."""
         topic, counters, services = context.topics.retained, context.counters, context.services
         partitions = context.partitions[topic]
         self.view = RetainedView()

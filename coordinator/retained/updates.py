@@ -7,7 +7,7 @@ import logging
 
 from contracts import retained_record
 from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView, Verdict
+from contracts.retained_view import RetainedEffect, RetainedView
 from contracts.wall_clock import epoch_ms
 from coordinator.retained.recent_subscriptions import RecentSubscriptions
 from coordinator.retained.repairs import Repairs
@@ -46,7 +46,7 @@ class ViewUpdates:
             verdict = self._view.take(record, now_ms, position_of(message))
             if self._is_live:
                 self._react(record, verdict)
-            elif verdict is Verdict.STALE:
+            elif verdict is RetainedEffect.STALE:
                 self._stale_at_load.add(record.topic)
             else:
                 self._stale_at_load.discard(record.topic)
@@ -66,16 +66,16 @@ class ViewUpdates:
         self._schedule_expiry()
         self._repairs.stop()
 
-    def _react(self, record: RetainedRecord, verdict: Verdict) -> None:
+    def _react(self, record: RetainedRecord, verdict: RetainedEffect) -> None:
         topic = record.topic
-        if verdict is Verdict.STALE:
+        if verdict is RetainedEffect.STALE:
             if (current := self._view.winner(topic)) is not None:
                 self._repairs.stale(record.record.node, current)
         elif (
             record.is_deletion or self._view.get(topic) is not None
         ):  # otherwise it repeats an expired message
             self._repairs.cancel(topic)
-        if verdict is Verdict.NEW and not record.is_deletion:
+        if verdict is RetainedEffect.NEW and not record.is_deletion:
             self._recent.check(topic, record.subscriptions_read)
 
     def _schedule_expiry(self) -> None:

@@ -19,7 +19,7 @@ class RetainedWriter:
     def __init__(
         self, topic: str, appender: Appender, subscriptions_read: Callable[[], dict[int, int]]
     ) -> None:
-        """Args: `subscriptions_read` returns this coordinator's positions in the subscription log."""
+        """`subscriptions_read` returns this coordinator's positions in the subscription log."""
         self._topic = topic
         self._appender = appender
         self._read = subscriptions_read

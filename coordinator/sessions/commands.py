@@ -31,7 +31,7 @@ def changed(
     kind = APPLICATION_KIND if session.client_type == APPLICATION else DEVICE_KIND
     reasons: list[int] = []
     for wanted in event.subscriptions:
-        reason = _refusal(wanted.filter, kind)
+        reason = _rejection(wanted.filter, kind)
         reasons.append(wanted.qos if reason is None else reason)
         if reason is None:
             before = held.get(wanted.filter)
@@ -48,7 +48,7 @@ def changed(
     yield reply(event, DONE, tuple(reasons))
 
 
-def _refusal(filter: str, kind: str) -> int | None:
+def _rejection(filter: str, kind: str) -> int | None:
     """The reason to reject a subscription for an offline session, or None."""
     if is_exclusive(filter):  # only a connected client can claim it
         return FILTER_INVALID

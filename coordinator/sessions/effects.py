@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from contracts.command_answer import CommandAnswer
 from contracts.session_event import DisconnectWanted, SessionAnswer, Subscription
-from contracts.session_record import Kept, KeptWill, SessionRecord
+from contracts.session_record import SessionPart, SessionRecord, StoredWill
 from contracts.subscription_record import DEVICE_KIND
 
 
@@ -20,7 +20,7 @@ class Store:
     """A record of `tbmq.client.session`; None deletes."""
 
     key: bytes
-    record: SessionRecord | Kept | None
+    record: SessionRecord | SessionPart | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class PublishWill:
     """A will for `tbmq.msg.all`, unless its node has already written it."""
 
     client_id: str
-    kept: KeptWill
+    stored: StoredWill
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +93,7 @@ class Subscribe:
     node: str
     subscription: Subscription
     kind: str = DEVICE_KIND
-    """See `contracts.subscription_record`."""
+    """The subscriber's kind in the subscription log."""
 
 
 @dataclass(frozen=True, slots=True)

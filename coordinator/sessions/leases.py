@@ -23,7 +23,7 @@ _UNRESPONSIVE = 1 / 3  # of a lease without a record from the edge
 
 
 class _Lease(NamedTuple):
-    boot: str
+    incarnation: str
     sequence: int
     responsive_until: float
 
@@ -43,7 +43,7 @@ class Leases:
     def holders(self) -> set[Process]:
         """The incarnations that hold a lease."""
         with self._changed:
-            return {(node, lease.boot) for node, lease in self._leases.items()}
+            return {(node, lease.incarnation) for node, lease in self._leases.items()}
 
     def is_responsive(self, node: str) -> bool:
         """Whether a node holds a lease and has written to its uplink recently."""
@@ -91,6 +91,6 @@ class Leases:
         known = self._leases.get(node)
         if not record.lease_ms:
             self._leases.pop(node, None)
-        elif known is None or (known.boot, known.sequence) != (record.boot, record.sequence):
+        elif known is None or (known.incarnation, known.sequence) != (record.boot, record.sequence):
             until = time.monotonic() + self._round_trip.limit(record.lease_ms / 1_000 * _UNRESPONSIVE, 8)
             self._leases[node] = _Lease(record.boot, record.sequence, until)

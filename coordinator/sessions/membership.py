@@ -1,7 +1,7 @@
 """Decides which gateways are lost, from the members of the owners' consumer group. Pure.
 
-Each coordinator is a member under the client id `<node>:<boot>`. A missing member counts only while Kafka is healthy:
-when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
+Each coordinator is a member under the client id `<node>:<incarnation>`. A missing member counts only while Kafka is
+healthy: when a broker fails, healthy gateways drop out too and need some time to rejoin (I8).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class AbsenceTracker:
         grace: float = GRACE,
         limit: Callable[[float, float], float] = lambda seconds, _round_trips: seconds,
     ) -> None:
-        """Args: `limit` is the cluster's `RoundTrip.limit`."""
+        """`limit` is the cluster's `RoundTrip.limit`."""
         self._me, self._limit = me, limit
         self._grace = grace
         self._since: dict[Process, float] = {}
@@ -76,4 +76,4 @@ class AbsenceTracker:
 def processes_of(group: GroupMembers | None) -> set[Process]:
     """The gateways in a group."""
     names = (name.partition(":") for name in (group.client_ids if group else ()))
-    return {(node, boot) for node, _, boot in names}
+    return {(node, incarnation) for node, _, incarnation in names}

@@ -27,12 +27,12 @@ async def await_sole_use(describer: GroupDescriber, me: Process, session_timeout
         DuplicateNodeError: Another gateway keeps using it.
         KafkaNotReadyError: Kafka did not describe the group, or the group kept rebalancing.
     """
-    node, boot = me
+    node, incarnation = me
     stable_since, coordinator = time.monotonic(), None
     began_at, limit = stable_since, describer.round_trip.limit
     while (now := time.monotonic()) - began_at < limit(START_SECONDS + 2 * session_timeout, 30):
         group = await asyncio.to_thread(describer.describe)
-        if group is not None and not any(n == node and b != boot for n, b in processes_of(group)):
+        if group is not None and not any(n == node and b != incarnation for n, b in processes_of(group)):
             return
         if group is None or not group.is_stable or group.coordinator != coordinator:
             # A rebalance or a new coordinator restarts the session timers.

@@ -10,8 +10,10 @@ import logging
 import time
 from collections.abc import Collection
 
+from typing_extensions import override
+
 from contracts.consumer_groups import sessions_group
-from contracts.session_census import Census
+from contracts.session_census import Census, decode
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.sessions.fences import Fences
@@ -20,13 +22,14 @@ from coordinator.sessions.losses import Loss, NodeFences
 from coordinator.sessions.ownership import Ownership, Process
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
-from coordinator.sessions.session_count import SessionCountReader
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
-from kafkaio import KafkaException
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio import Kafka, KafkaException, TopicPartition
+from kafkaio.clients import new_consumer
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.timeouts import round_trip
 from stores.errors import StoreUnavailableError
 
 log = logging.getLogger(__name__)
@@ -36,9 +39,39 @@ _PAUSE = 2.0  # … so the next ones accumulate for this multiple of the last ba
 _GATHER = 0.05  # … up to this many seconds
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
+_ANSWER = 2.0  # seconds; the owner's thread waits for it
 
 
-class Owner(Role[OwnedPartition]):
+class SessionCountReader:
+    """Reads the other owners' session counts from the metadata of the group's offsets. For one thread."""
+
+    def __init__(self, kafka: Kafka, group: str, topic: str, partitions: int) -> None:
+        """Takes the owners' group and its topic."""
+        # Not read_committed: a dead owner's open transaction must not delay every CONNECT.
+        self._consumer = new_consumer(kafka, {"group.id": group, "isolation.level": "read_uncommitted"})
+        self._topic, self._partitions = topic, partitions
+        self._round_trip = round_trip(kafka)
+
+    def read(self, without: Collection[int]) -> Census:
+        """The session count of all partitions except these.
+
+        Raises:
+            KafkaException: Kafka does not answer.
+        """
+        places = [
+            TopicPartition(self._topic, number) for number in range(self._partitions) if number not in without
+        ]
+        if not places:
+            return Census()
+        found = self._consumer.committed(places, timeout=self._round_trip.limit(_ANSWER))
+        return sum((decode(place.metadata or "") for place in found), Census())
+
+    def close(self) -> None:
+        """Disconnect."""
+        self._consumer.close()
+
+
+class Owner(GroupRole[OwnedPartition]):
     """Communicates with the edge in its own process as with all others: through Kafka."""
 
     def __init__(
@@ -96,24 +129,24 @@ class Owner(Role[OwnedPartition]):
         if self._counts is not None:
             self._counts.close()
 
+    @override
     def load(self, takeover: Takeover) -> OwnedPartition:
-        """See `Role`."""
         return OwnedPartition(takeover, self._topics, Ownership(self._removal_delay_ms, self._quotas))
 
+    @override
     def rebalanced(self, *, is_lost: bool) -> None:
-        """See `Role`."""
         if is_lost:
             self._liveness.disturbed()
         self._liveness.look_soon()
 
+    @override
     def idle_seconds(self, states: Collection[OwnedPartition]) -> float:
-        """See `Role`."""
         soon_ms = epoch_ms() + 1_000
         is_near = any(owned.is_due(soon_ms) or owned.ownership.is_waiting for owned in states)
         return _SOON if is_near or self._liveness.is_anybody_absent else _IDLE
 
+    @override
     def process(self, batch: GroupBatch[OwnedPartition]) -> None:
-        """See `Role`."""
         partitions = batch.states.values()
         for process in self._liveness.take_lost():
             self._lose(process, partitions)

@@ -41,7 +41,7 @@ from contracts.session_event import (
     ExchangeReleased,
     Granted,
     InboundExchange,
-    Refused,
+    Rejected,
     SessionEvent,
     Subscribed,
     Subscription,
@@ -52,11 +52,11 @@ from contracts.session_record import (
     CONNECTED,
     LINGERING,
     OFFLINE,
-    Kept,
-    KeptWill,
     KeyPart,
     Part,
+    SessionPart,
     SessionRecord,
+    StoredWill,
     WillPart,
     exchange_key,
     progress_key,
@@ -96,14 +96,14 @@ MOST_EFFECTS = 20_000
 _NO_SESSIONS = Census()
 
 Process = tuple[str, str]
-"""An incarnation of a node: its node id and its boot."""
+"""A node id and the id of one of its incarnations, which records store as `boot`."""
 
 
 class Ownership:
     """The sessions of one partition."""
 
     def __init__(self, removal_delay_ms: int = REMOVAL_DELAY_MS, quotas: Quotas | None = None) -> None:
-        """Args: `quotas` is None without session limits."""
+        """`quotas` is None without session limits."""
         self._quotas = quotas
         self._applications = 0
         self._sessions: dict[str, SessionRecord] = {}
@@ -132,7 +132,7 @@ class Ownership:
 
     # what was stored
 
-    def restore(self, client_id: str, part: KeyPart, record: SessionRecord | Kept | None) -> None:
+    def restore(self, client_id: str, part: KeyPart, record: SessionRecord | SessionPart | None) -> None:
         """Take a record of `tbmq.client.session`, in the log's order, before anything is applied."""
         if isinstance(record, Subscription):
             self._subscriptions.setdefault(client_id, {})[record.filter] = record
@@ -141,7 +141,9 @@ class Ownership:
         elif isinstance(record, Progress):
             self._progress[client_id] = record
         elif isinstance(part, WillPart):
-            self._wills.restore(client_id, part.connection, record if isinstance(record, KeptWill) else None)
+            self._wills.restore(
+                client_id, part.connection, record if isinstance(record, StoredWill) else None
+            )
         elif isinstance(record, SessionRecord):
             self._put(client_id, record)
         elif part is None:
@@ -174,15 +176,15 @@ class Ownership:
         if (
             self._quotas is not None
             and isinstance(event, ConnectRequested)
-            and self._quotas.refuses(self._sessions.get(client_id), event, self.census + others)
+            and self._quotas.rejects(self._sessions.get(client_id), event, self.census + others)
         ):
-            return [refusal(client_id, event, QUOTA_EXCEEDED)]
+            return [rejection(client_id, event, QUOTA_EXCEEDED)]
         return list(_APPLIERS[type(event)](self, client_id, event, now_ms))
 
     def _connect(self, client_id: str, event: ConnectRequested, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
         if session is not None and is_superseded(event, session, now_ms):
-            yield refusal(client_id, event, SESSION_TAKEN_OVER)
+            yield rejection(client_id, event, SESSION_TAKEN_OVER)
             return
         if session is None or session.state == OFFLINE:
             yield from self._wills.keep(client_id, event.connection, event.will)
@@ -192,7 +194,7 @@ class Ownership:
             return
         yield Disconnect(session.node, DisconnectWanted(client_id, session.connection))
         if session.pending is not None:
-            yield refusal(client_id, session.pending, SESSION_TAKEN_OVER)
+            yield rejection(client_id, session.pending, SESSION_TAKEN_OVER)
             yield from self._wills.drop(client_id, session.pending.connection)
         yield from self._wills.keep(client_id, event.connection, event.will)
         yield self._store(client_id, replace(session, pending=replace(event, will=None)))
@@ -214,7 +216,7 @@ class Ownership:
             return
         expiry = session.expiry if event.expiry is None else event.expiry
         lingers = session.state == CONNECTED and event.will_delay and expiry
-        # Another boot (a restart, or a fence) knows only that the connection is gone.
+        # Another incarnation (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
         if is_known and not lingers and not event.is_will_left:
@@ -463,14 +465,14 @@ class Ownership:
 
     def _settle_will(self, client_id: str, offline: SessionRecord, back_at_ms: int) -> Iterator[Effect]:
         """Publish or schedule an ended connection's will. `back_at_ms` is when the client reconnected, or now."""
-        kept = self._wills.of(client_id, offline.connection)
-        if kept is None:
+        stored = self._wills.of(client_id, offline.connection)
+        if stored is None:
             return
-        due_at_ms = offline.ended_at_ms + kept.will.delay * 1_000
-        if kept.begun_at_ms is not None or due_at_ms <= back_at_ms or not kept.will.delay:
+        due_at_ms = offline.ended_at_ms + stored.will.delay * 1_000
+        if stored.begun_at_ms is not None or due_at_ms <= back_at_ms or not stored.will.delay:
             yield from self._wills.publish(client_id, offline.connection)
         else:
-            yield self._wills.wait(client_id, kept, due_at_ms)
+            yield self._wills.wait(client_id, stored, due_at_ms)
 
     def _leave_groups(self, client_id: str, node: str) -> Iterator[Effect]:
         """Mark a client as offline in its share groups, because its node could not."""
@@ -553,12 +555,12 @@ def _known_sent(session: SessionRecord) -> tuple[int, ...] | None:
 
 
 def _will_bytes(effects: Iterable[Effect]) -> int:
-    return sum(effect.kept.will.size for effect in effects if isinstance(effect, PublishWill))
+    return sum(effect.stored.will.size for effect in effects if isinstance(effect, PublishWill))
 
 
-def refusal(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
+def rejection(client_id: str, connect: ConnectRequested, reason: int) -> Answer:
     """The answer that rejects a CONNECT."""
-    return Answer(connect.node, client_id, Refused(connect.connection, reason))
+    return Answer(connect.node, client_id, Rejected(connect.connection, reason))
 
 
 _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = {

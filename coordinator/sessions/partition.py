@@ -16,7 +16,7 @@ from contracts.session_event import ConnectionEnded, ConnectRequested, SessionEv
 from contracts.subscription_record import SEPARATOR
 from coordinator.sessions.effects import Effect, without_superseded
 from coordinator.sessions.losses import Loss
-from coordinator.sessions.ownership import Ownership, Process, refusal
+from coordinator.sessions.ownership import Ownership, Process, rejection
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Message
 from kafkaio.groups.role import Takeover
@@ -74,7 +74,7 @@ class OwnedPartition:
         }
         for client_id, event in events:
             if type(event) is ConnectRequested and event.connection in withdrawn:
-                effects.append(refusal(client_id, event, _SERVER_UNAVAILABLE))
+                effects.append(rejection(client_id, event, _SERVER_UNAVAILABLE))
             else:
                 effects += self.ownership.apply(client_id, event, now_ms, others)
         for process, loss in list(self.losses.items()):

@@ -14,11 +14,11 @@ class Quotas:
     """Rejects new sessions only; an existing one can always be resumed."""
 
     def __init__(self, sessions: int, applications: int) -> None:
-        """Args: the limits; 0 for none."""
+        """Takes the limits; 0 for none."""
         self._sessions = sessions
         self._applications = applications
 
-    def refuses(self, session: SessionRecord | None, event: ConnectRequested, present: Census) -> bool:
+    def rejects(self, session: SessionRecord | None, event: ConnectRequested, present: Census) -> bool:
         """Whether a CONNECT exceeds a limit, given the client's session and the cluster's count."""
         is_new = session is None and self._sessions > 0
         is_new_application = (

@@ -18,7 +18,7 @@ class Releases:
     """Reads the queues of ended sessions."""
 
     def __init__(self, backlogs: Backlogs | None) -> None:
-        """Args: `backlogs` is None without a session store."""
+        """`backlogs` is None without a session store."""
         self._backlogs = backlogs
 
     def returned(self, release: Release) -> list[Message]:

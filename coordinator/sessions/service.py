@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 import time
+from collections.abc import Mapping
 
 from contracts.consumer_groups import sessions_group
 from coordinator.context import CoordinatorContext
@@ -20,10 +22,13 @@ from coordinator.sessions.transactions import Transactions
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.dispatcher import Dispatcher
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.groups.members import GroupDescriber
+from kafkaio.groups.members import GroupDescriber, await_committed
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import START_SECONDS
 
+log = logging.getLogger(__name__)
+
+_APPLY_SECONDS = 5.0  # includes taking over the partitions of a gateway that stops at the same time
 _JOIN_ROUND_TRIPS = 40  # to connect, for a rebalance's two rounds, and to see the result
 
 
@@ -78,6 +83,13 @@ class SessionsService:
                     "Check that all brokers are reachable, and that they allow SLUICEMQ_SESSION_TIMEOUT_SEC."
                 )
         await self._await_sole_use()  # another node may have started at the same time
+
+    async def await_applied(self, offsets: Mapping[int, int]) -> None:
+        """Wait some seconds at most until the owners have applied the events at these offsets, by partition."""
+        context, topic = self._context, self._context.topics.session_requests
+        seconds = context.round_trip.limit(_APPLY_SECONDS, _JOIN_ROUND_TRIPS)
+        if not await asyncio.to_thread(await_committed, context.kafka, self._group, topic, offsets, seconds):
+            log.warning("Stopping before all wills are published; the next session owner will publish them")
 
     async def stop(self) -> None:
         """Leave the groups. Call it once this node's last session event is durable."""

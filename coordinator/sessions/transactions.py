@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from contracts import (
     command_answer,
@@ -16,10 +17,11 @@ from contracts import (
 from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
 from contracts.persisted_record import EventKind
 from contracts.persisted_record import Message as PersistedMessage
+from contracts.session_event import Granted, SessionAnswer
+from contracts.session_subscriptions import portions_of
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
-from coordinator.sessions.answers import parts_of
 from coordinator.sessions.effects import (
     Answer,
     Clear,
@@ -154,3 +156,15 @@ class Transactions:
             log.warning("Dropped a response for the unavailable Kafka topic %s: %s", topic, error)
             if isinstance(error, KafkaException) and error.args[0].code() == KafkaError._FATAL:
                 self._deferred = None
+
+
+def parts_of(answer: SessionAnswer) -> list[SessionAnswer]:
+    """The answer in parts of bounded size; all but the last are marked as partial."""
+    if not isinstance(answer, Granted) or not answer.subscriptions:
+        return [answer]
+    portions = list(portions_of(answer.subscriptions))
+    partial = [
+        replace(answer, subscriptions=portion, inbound=(), sent=(), application=None, is_partial=True)
+        for portion in portions[:-1]
+    ]
+    return [*partial, replace(answer, subscriptions=portions[-1])]

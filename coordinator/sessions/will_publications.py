@@ -15,7 +15,8 @@ from contracts.link.port import InboundMessage, Result
 from contracts.ordering import TopicPartitioner
 from contracts.publish_record import RETAIN_HEADERS
 from contracts.wall_clock import epoch_ms
-from coordinator.publishing.batch_publisher import BatchPublisher, Prepared
+from coordinator.publishing.batch_publisher import BatchPublisher
+from coordinator.publishing.records import Prepared
 from coordinator.sessions.effects import PublishWill
 from kafkaio import Kafka, Message
 from kafkaio.offsets import Offsets
@@ -51,7 +52,7 @@ class WillPublications:
     def prepare(self, wills: Sequence[PublishWill]) -> PreparedWills:
         """Find out which wills are still unpublished, and their routes."""
         published = self._published(wills)
-        messages = [_message(one) for one in wills if one.kept.connection.encode() not in published]
+        messages = [_message(one) for one in wills if one.stored.connection.encode() not in published]
         prepared = PreparedWills([], list(filter(_is_retained, published.values())))
         for message, outcome in zip(messages, self._publisher.prepare(messages), strict=True):
             if isinstance(outcome, Result):
@@ -70,11 +71,11 @@ class WillPublications:
         """By connection id, the announced wills that are in the log."""
         begun: dict[int, int] = {}
         for effect in wills:
-            at_ms = effect.kept.begun_at_ms
+            at_ms = effect.stored.begun_at_ms
             if at_ms is not None:
-                partition = self._partitioner.partition(effect.kept.will.topic.encode())
+                partition = self._partitioner.partition(effect.stored.will.topic.encode())
                 begun[partition] = min(at_ms, begun.get(partition, at_ms))
-        wanted = {effect.kept.connection.encode() for effect in wills}
+        wanted = {effect.stored.connection.encode() for effect in wills}
         found: dict[bytes, Message] = {}
         offsets = Offsets(self._kafka, committed=False)
         reader = RangeReader(self._kafka)
@@ -89,8 +90,8 @@ class WillPublications:
 
 
 def _message(effect: PublishWill) -> InboundMessage:
-    will = effect.kept.will
-    headers = will.published(effect.kept.connection, epoch_ms())
+    will = effect.stored.will
+    headers = will.published(effect.stored.connection, epoch_ms())
     return InboundMessage(
         will.topic, will.payload, will.qos, RETAIN_HEADERS[True] in headers, headers, effect.client_id
     )

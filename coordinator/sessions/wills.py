@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from contracts.session_event import WillBegun
-from contracts.session_record import KeptWill, will_key
+from contracts.session_record import StoredWill, will_key
 from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Store
 
@@ -20,21 +20,21 @@ class StoredWills:
     """Client id → connection → will."""
 
     def __init__(self) -> None:
-        self._wills: dict[str, dict[str, KeptWill]] = {}
+        self._wills: dict[str, dict[str, StoredWill]] = {}
         self._due: list[tuple[int, str, str]] = []
         """A heap; outdated entries are skipped."""
 
     def __len__(self) -> int:
         return sum(map(len, self._wills.values()))
 
-    def restore(self, client_id: str, connection: str, kept: KeptWill | None) -> None:
+    def restore(self, client_id: str, connection: str, stored: StoredWill | None) -> None:
         """Take a record, in the log's order; None for a tombstone."""
-        if kept is None:
+        if stored is None:
             self._remove(client_id, connection)
         else:
-            self._put(client_id, kept)
+            self._put(client_id, stored)
 
-    def of(self, client_id: str, connection: str) -> KeptWill | None:
+    def of(self, client_id: str, connection: str) -> StoredWill | None:
         """A connection's will."""
         return self._wills.get(client_id, {}).get(connection)
 
@@ -43,17 +43,17 @@ class StoredWills:
     def keep(self, client_id: str, connection: str, will: Will | None) -> Iterator[Store]:
         """Store the will of a CONNECT."""
         if will is not None:
-            yield self._store(client_id, KeptWill(connection, will))
+            yield self._store(client_id, StoredWill(connection, will))
 
     def begin(self, client_id: str, begun: WillBegun) -> Iterator[Store]:
         """Its node is about to publish it."""
-        kept = self.of(client_id, begun.connection)
-        if kept is not None:
-            yield self._store(client_id, replace(kept, begun_at_ms=begun.at_ms))
+        stored = self.of(client_id, begun.connection)
+        if stored is not None:
+            yield self._store(client_id, replace(stored, begun_at_ms=begun.at_ms))
 
-    def wait(self, client_id: str, kept: KeptWill, due_at_ms: int) -> Store:
+    def wait(self, client_id: str, stored: StoredWill, due_at_ms: int) -> Store:
         """Schedule a will."""
-        return self._store(client_id, replace(kept, due_at_ms=due_at_ms))
+        return self._store(client_id, replace(stored, due_at_ms=due_at_ms))
 
     def drop(self, client_id: str, connection: str) -> Iterator[Store]:
         """Delete a will without publishing it."""
@@ -62,17 +62,17 @@ class StoredWills:
 
     def settle_waiting(self, client_id: str, back_at_ms: int) -> Iterator[PublishWill | Store]:
         """The session was resumed at this time: publish the wills due by then and drop the others [MQTT-3.1.3-9]."""
-        for kept in list(self._wills.get(client_id, {}).values()):
-            if kept.due_at_ms is None:
+        for stored in list(self._wills.get(client_id, {}).values()):
+            if stored.due_at_ms is None:
                 continue
-            is_due = kept.due_at_ms <= back_at_ms
-            yield from (self.publish if is_due else self.drop)(client_id, kept.connection)
+            is_due = stored.due_at_ms <= back_at_ms
+            yield from (self.publish if is_due else self.drop)(client_id, stored.connection)
 
     def publish(self, client_id: str, connection: str) -> Iterator[PublishWill | Store]:
         """Publish and delete a will."""
-        kept = self._remove(client_id, connection)
-        if kept is not None:
-            yield PublishWill(client_id, kept)
+        stored = self._remove(client_id, connection)
+        if stored is not None:
+            yield PublishWill(client_id, stored)
             yield Store(will_key(client_id, connection), None)
 
     # time
@@ -86,23 +86,23 @@ class StoredWills:
         """Publish due wills, up to a count and an approximate size."""
         while self._due and self._due[0][0] <= now_ms and most > 0 and most_bytes > 0:
             at_ms, client_id, connection = heapq.heappop(self._due)
-            kept = self.of(client_id, connection)
-            if kept is not None and kept.due_at_ms == at_ms:
-                most, most_bytes = most - 1, most_bytes - kept.will.size
+            stored = self.of(client_id, connection)
+            if stored is not None and stored.due_at_ms == at_ms:
+                most, most_bytes = most - 1, most_bytes - stored.will.size
                 yield from self.publish(client_id, connection)
 
-    def _store(self, client_id: str, kept: KeptWill) -> Store:
-        self._put(client_id, kept)
-        return Store(will_key(client_id, kept.connection), kept)
+    def _store(self, client_id: str, stored: StoredWill) -> Store:
+        self._put(client_id, stored)
+        return Store(will_key(client_id, stored.connection), stored)
 
-    def _put(self, client_id: str, kept: KeptWill) -> None:
-        self._wills.setdefault(client_id, {})[kept.connection] = kept
-        if kept.due_at_ms is not None:
-            heapq.heappush(self._due, (kept.due_at_ms, client_id, kept.connection))
+    def _put(self, client_id: str, stored: StoredWill) -> None:
+        self._wills.setdefault(client_id, {})[stored.connection] = stored
+        if stored.due_at_ms is not None:
+            heapq.heappush(self._due, (stored.due_at_ms, client_id, stored.connection))
 
-    def _remove(self, client_id: str, connection: str) -> KeptWill | None:
+    def _remove(self, client_id: str, connection: str) -> StoredWill | None:
         wills = self._wills.get(client_id, {})
-        kept = wills.pop(connection, None)
+        stored = wills.pop(connection, None)
         if not wills:
             self._wills.pop(client_id, None)
-        return kept
+        return stored

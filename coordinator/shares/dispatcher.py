@@ -10,6 +10,8 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
+from typing_extensions import override
+
 from contracts.consumer_groups import shares_group
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.backlogs import Backlogs
@@ -29,7 +31,7 @@ from coordinator.shares.partition import DispatchedPartition
 from coordinator.shares.stranded import Stranded, withdrawals_of
 from coordinator.shares.writing import Decided, Records
 from coordinator.subscriptions.service import SubscriptionService
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from stores.errors import StoreUnavailableError
 
@@ -40,7 +42,7 @@ _LAST_BATCH = 2.0  # seconds that a stop waits before it cancels the batch, whos
 _Batch = GroupBatch[DispatchedPartition]
 
 
-class Dispatcher(Role[DispatchedPartition]):
+class Dispatcher(GroupRole[DispatchedPartition]):
     """One for each coordinator."""
 
     def __init__(
@@ -92,8 +94,8 @@ class Dispatcher(Role[DispatchedPartition]):
         if self._backlogs is not None:
             self._backlogs.close()
 
+    @override
     def load(self, takeover: Takeover) -> DispatchedPartition:
-        """See `Role`."""
         number, topics = takeover.partition, self._context.topics
         state = takeover.latest(topics.share_states)
         partition = DispatchedPartition(number, self._context.config.strategies, state)
@@ -101,20 +103,20 @@ class Dispatcher(Role[DispatchedPartition]):
         partition.resume(offset, takeover.ends[topics.shares], self._latest.get(number))
         return partition
 
+    @override
     def idle_seconds(self, states: Collection[DispatchedPartition]) -> float:
-        """See `Role`."""
         return _SOON if any(one.dispatch.parked for one in states) else _IDLE
 
+    @override
     def process(self, batch: _Batch) -> None:
-        """See `Role`."""
         self._commits.check(batch)
         self._find_due(batch.states.values())
         if batch.records or any(one.due for one in batch.states.values()):
             self._dispatch(batch)
         self._commits.commit_if_due(batch)
 
+    @override
     def hand_over(self, batch: _Batch) -> None:
-        """See `Role`."""
         self._commits.hand_over(batch)
 
     def _cancel(self) -> None:

@@ -35,7 +35,7 @@ class DispatchedPartition:
     """A partition of `tbmq.msg.shared`, and that of its state with the same number."""
 
     def __init__(self, number: int, strategies: Strategies, state: Iterable[Message] = ()) -> None:
-        """Args: `state` is the last record of each key in the state topic."""
+        """`state` is the last record of each key in the state topic."""
         self.number = number
         self.dispatch = Dispatch(strategies=strategies)
         for message in state:

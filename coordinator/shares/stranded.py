@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
 from contracts import persisted_record
-from contracts.persisted_log import Backlog
+from contracts.persisted_log import PendingBacklog
 from contracts.persisted_record import Event, EventKind
 from coordinator.shares.appends import Queued
 from coordinator.shares.commits import changed_members
@@ -36,7 +36,7 @@ class Stranded:
     def __init__(
         self, kafka: Kafka, topic: str, view: SubscriptionView, is_cancelled: Callable[[], bool]
     ) -> None:
-        """Args: `topic` is the persisted log."""
+        """`topic` is the persisted log."""
         self._topic, self._view = topic, view
         self._offsets = Offsets(kafka, committed=False, is_cancelled=is_cancelled)
         self._reader = RangeReader(kafka, is_cancelled=is_cancelled)
@@ -58,7 +58,7 @@ class Stranded:
         return stranded
 
     def _unfinished(self, partition: int, doubtful: list[Queued], deadline: float) -> list[Queued]:
-        queues: defaultdict[bytes | None, Backlog[Queued]] = defaultdict(Backlog)
+        queues: defaultdict[bytes | None, PendingBacklog[Queued]] = defaultdict(PendingBacklog)
         for one in doubtful:
             queues[persisted_record.encode_key(one.write.member.client_id)].add(one.offset, one)
         discarded: list[Queued] = []
@@ -90,7 +90,7 @@ def withdrawals_of(stranded: Iterable[Queued]) -> list[Withdraw]:
     return [Withdraw(client_id, tuple(own)) for client_id, own in offsets.items()]
 
 
-def _apply(queue: Backlog[Queued], event: Event) -> list[Queued]:
+def _apply(queue: PendingBacklog[Queued], event: Event) -> list[Queued]:
     """Apply an event; returns the messages that it discards unfinished."""
     is_cleared = event.kind is EventKind.CLEARED
     discarded = [one for one in queue.pending.values() if one.offset < event.offset] if is_cleared else []

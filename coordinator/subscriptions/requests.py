@@ -37,7 +37,7 @@ class SubscriptionRequests:
         state: SubscriptionState,
         when_current: Callable[[Callable[[], None]], None],
     ) -> None:
-        """Args: `when_current` calls back once `state` has all records that were durable at the time of the call."""
+        """`when_current` calls back once `state` has all records that were durable at the time of the call."""
         self._peers, self._logs, self._state = services.peers, logs, state
         self._when_current = when_current
         services.on_query(CheckClaim, self._check_claim)

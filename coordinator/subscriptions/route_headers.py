@@ -26,7 +26,7 @@ class RouteHeaders:
     def __init__(
         self, view: SubscriptionView, pending: PendingRoutes, read_header: Callable[[], Header] | None = None
     ) -> None:
-        """Args: `read_header` returns the tail's positions, as a header of retained records."""
+        """`read_header` returns the tail's positions, as a header of retained records."""
         self._view = view
         self._pending = pending
         self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))

@@ -7,20 +7,48 @@ from collections.abc import Iterable, Iterator
 
 from contracts import subscription_record
 from contracts.route_table import routes_of
-from contracts.subscription_record import NODE_KIND, SubscriptionRecord
-from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from contracts.subscription_record import HELD, NODE_KIND, SubscriptionRecord
 from coordinator.subscriptions.groups import ShareGroups
 from coordinator.subscriptions.locations import Location, Locations
 from coordinator.subscriptions.pending_routes import PendingRoutes
 from kafkaio import Message
 from kafkaio.batches import last_per_key, offset_of
 from sluicemq.formats.errors import RecordError
-from sluicemq.formats.topics import EXCLUSIVE_PREFIX
+from sluicemq.formats.topics import EXCLUSIVE_PREFIX, is_exclusive
 from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
 _CLAIM = subscription_record.encode_key("", EXCLUSIVE_PREFIX)
+
+
+class ExclusiveClaims:
+    """The holder of each exclusive filter. Every coordinator derives the same from the subscription log.
+
+    A claim is a subscription to `$exclusive/<filter>`, so all claims of a filter are ordered by one partition. The
+    first one wins, until its tombstone. The winner then rewrites its record with the QoS `HELD`, which wins
+    unconditionally: after compaction, a rejected claim may precede it.
+    """
+
+    def __init__(self) -> None:
+        self._holders: dict[str, str] = {}
+
+    def __len__(self) -> int:
+        return len(self._holders)
+
+    def holder(self, filter: str) -> str | None:
+        """A filter's holder, as far as the log has been read."""
+        return self._holders.get(filter)
+
+    def read(self, client_id: str, filter: str, qos: int) -> None:
+        """Apply a subscription; one that is not exclusive is ignored."""
+        if is_exclusive(filter) and (qos >= HELD or filter not in self._holders):
+            self._holders[filter] = client_id
+
+    def end(self, client_id: str, filter: str) -> None:
+        """Apply a tombstone; that of a rejected claim changes nothing."""
+        if self._holders.get(filter) == client_id:
+            del self._holders[filter]
 
 
 def compact_subscriptions(batches: Iterable[list[Message]]) -> list[Message]:

@@ -31,7 +31,7 @@ x-part: &part
 
 x-gateway: &gateway
   <<: *part
-  image: sluicemq-gateway:0.1.0
+  image: sluicemq-gateway:0.2.0
   build: *build-gateway
   depends_on: &after-topics
     topics:
@@ -52,7 +52,7 @@ x-gateway-settings: &gateway-settings
 
 x-job: &job
   <<: *part
-  image: sluicemq-spark:0.1.0
+  image: sluicemq-spark:0.2.0
   build:
     context: ../..
     dockerfile: docs/deploy/images/spark.Dockerfile
@@ -96,7 +96,7 @@ services:
 
   topics:
     <<: *part
-    image: sluicemq-gateway:0.1.0
+    image: sluicemq-gateway:0.2.0
     build: *build-gateway
     restart: "no"
     command: [topics, create, --kafka, "${KAFKA_SERVERS:-kafka:9092}", --partitions, "4", --node, gw1, --node, gw2]
@@ -214,7 +214,7 @@ services:
 
   admin:
     <<: *part
-    image: sluicemq-admin:0.1.0
+    image: sluicemq-admin:0.2.0
     build:
       context: ../..
       dockerfile: docs/deploy/images/admin.Dockerfile

@@ -12,6 +12,7 @@ from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
+from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.settings.auto_subscribe import subscriptions_for
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
@@ -19,8 +20,6 @@ from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
     ConnectReceived,
-    DeliveryCompleted,
-    DeliveryReceived,
     ReleaseReceived,
     SubscribeReceived,
     UnsubscribeReceived,
@@ -44,7 +43,7 @@ class ConnectionEvents:
         context: EdgeContext,
         watchdog: StallWatchdog,
         access: Access | RetriedAccess | None,
-        sessions: Clients,
+        sessions: Clients | SpoolingClients,
         drain: Drain,
         publishing: PublishPipeline,
         subscribing: NodeSubscriptions,
@@ -52,13 +51,12 @@ class ConnectionEvents:
         delivery: DeliveryPipeline,
         clients: ClientEvents,
     ) -> None:
-        """Args: `access` is None if all clients are accepted."""
+        """`access` is None if all clients are accepted."""
         self._counters, self._rules = context.counters, context.config.auto_subscribe
         self._watchdog, self._access, self._sessions, self._clients = watchdog, access, sessions, clients
         self._publishing, self._subscribing, self._drain = publishing, subscribing, drain
         self.publish_received = publishing.admission.publish
-        """See `Handler`."""
-        self._persistent, self._rates, self._retained = delivery.sessions, delivery.rates, retained
+        self._rates, self._retained = delivery.rates, retained
         self._drain_budget = context.config.max_held_bytes
         self._draining: dict[Connection, int] = {}
 
@@ -74,7 +72,7 @@ class ConnectionEvents:
         """Authenticate the client if required, then request its session."""
         if self._drain.rate:
             self._counters.refused += 1
-            connection.refuse(ReasonCode.USE_ANOTHER_SERVER)
+            connection.reject(ReasonCode.USE_ANOTHER_SERVER)
             return
         connection.user_name, connection.keep_alive = event.packet.user_name, event.packet.keep_alive
         if self._rules:
@@ -100,12 +98,12 @@ class ConnectionEvents:
     def registered(self, connection: Connection) -> None:
         """Add the automatic subscriptions."""
         if self._rules and connection.core.state is State.CONNECTED:
-            self._subscribing.subscribe_unasked(
+            self._subscribing.auto_subscribe(
                 connection, subscriptions_for(self._rules, connection.client_id, connection.user_name)
             )
 
     def auth_received(self, connection: Connection, event: AuthReceived) -> None:
-        """See `Handler`."""
+        """Continue an enhanced authentication."""
         if self._access is not None:
             self._access.auth_received(connection, event)
 
@@ -122,27 +120,19 @@ class ConnectionEvents:
         return self._drain_budget >= 0
 
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None:
-        """See `Handler`."""
+        """Subscribe, and confirm once that is durable."""
         self._subscribing.subscribe(connection, event)
 
     def unsubscribe_received(self, connection: Connection, event: UnsubscribeReceived) -> None:
-        """See `Handler`."""
+        """Unsubscribe, and confirm once that is durable."""
         self._subscribing.unsubscribe(connection, event)
 
-    def delivery_completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """See `Handler`."""
-        self._persistent.completed(connection, event)
-
-    def delivery_received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """See `Handler`."""
-        self._persistent.received(connection, event)
-
     def release_received(self, connection: Connection, event: ReleaseReceived) -> None:
-        """See `Handler`."""
+        """Record a persistent session's PUBREL, then confirm."""
         self._publishing.release(connection, event.packet_id)
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
-        """See `Handler`."""
+        """Return the connection's budgets, and end its session."""
         self._drain_budget += self._draining.pop(connection, 0)
         if self._rates is not None:
             self._rates.ended(connection)

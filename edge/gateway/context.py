@@ -14,10 +14,10 @@ from telemetry.counters import Counters
 
 @dataclass
 class EdgeContext:
-    """An edge's identity and its link. A spooling edge sets `boot` and `has_store` at each join."""
+    """An edge's identity and its link. A spooling edge sets `incarnation` and `has_store` at each join."""
 
     config: GatewayConfig
-    boot: str
+    incarnation: str
     """The incarnation; with a coordinator in the same process, that coordinator's."""
     counters: Counters
     link: Link

@@ -78,9 +78,9 @@ class Edge:
             publishing.probes.answered,
         )
         self.sessions = Sessions(
-            context, registry, events, watchdog, publishing, self.subscribing, self.delivery.sessions
+            context, registry, events, watchdog, self.subscribing, self.delivery.sessions
         )
-        link.listen(LeaseExpired, lambda _: self.sessions.clients.give_up())
+        link.listen(LeaseExpired, lambda _: self.sessions.clients.fence_all())
         self._access = self._open_access()
 
         clients = ClientEvents(context)
@@ -159,7 +159,7 @@ class Edge:
     def _open_access(self) -> Access | RetriedAccess | None:
         """None if all clients are accepted; the identity libraries are then never loaded."""
         config = self.context.config
-        if not config.asks_who:
+        if not config.checks_clients:
             return None
         from edge.gateway.access.access import open_access
         from edge.gateway.access.retried_access import RetriedAccess

@@ -40,7 +40,7 @@ class RemoteEdge:
             KafkaAccessError: The login failed, or an ACL is missing.
             KafkaNotReadyError: Kafka is unreachable, or a topic is missing and cannot be created.
         """
-        self.config, self.counters, self._boot = config, Counters(), uuid.uuid4().hex
+        self.config, self.counters, self._incarnation = config, Counters(), uuid.uuid4().hex
         kafka, topics, node = config.connection, config.topics, config.node
         check_edge_access(config)
         create_edge_topics(kafka, topics, node)
@@ -50,7 +50,7 @@ class RemoteEdge:
         self._appender = Appender(
             kafka, on_fatal, LARGEST_RECORD_BYTES, producer_settings(kafka), self._clock.record_timestamp
         )
-        self._link = RemoteLink(topics, node, self._boot, self._appender, self._control)
+        self._link = RemoteLink(topics, node, self._incarnation, self._appender, self._control)
         self._shutdown = AsyncExitStack()
         if on_fatal is not None:
             self._link.listen(Superseded, lambda _: on_fatal(duplicate_node(config, "another edge")))
@@ -68,7 +68,7 @@ class RemoteEdge:
         await check_cluster(self.config, cluster, self._link)
         context = EdgeContext(
             self.config,
-            self._boot,
+            self._incarnation,
             self.counters,
             self._link,
             self._messages,

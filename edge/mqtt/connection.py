@@ -444,7 +444,7 @@ class Connection(Wire):
             return
         on_this_connection = True
         if known is _QOS_1_RECEIVED or reason >= FAILURE:
-            # [MQTT-4.3.3-9]: a refused QoS 2 message frees its identifier
+            # [MQTT-4.3.3-9]: a rejected QoS 2 message frees its identifier
             on_this_connection = inbound.finish(packet_id)
         else:
             inbound.put(packet_id, _QOS_2_CONFIRMED)

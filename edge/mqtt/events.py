@@ -29,7 +29,7 @@ class DeliveryOutcome(Enum):
 
 @dataclass(slots=True)
 class ConnectReceived:
-    """Server: answer with ``accept`` or ``refuse``, or with ``authenticate`` if the CONNECT names a method."""
+    """Server: answer with ``accept`` or ``reject``, or with ``authenticate`` if the CONNECT names a method."""
 
     packet: Connect
     """The CONNECT."""
@@ -98,7 +98,7 @@ class UnsubAckReceived:
 
 @dataclass(slots=True)
 class AuthReceived:
-    """A step of enhanced authentication; the server answers with ``authenticate``, ``accept`` or ``refuse``."""
+    """A step of enhanced authentication; the server answers with ``authenticate``, ``accept`` or ``reject``."""
 
     packet: Auth
     """The AUTH."""

@@ -20,10 +20,10 @@ While subscription changes cannot complete, ``defer_changes`` sets them aside, s
 
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from typing import ClassVar
 
-from edge.mqtt.deferred import DeferredChanges
 from edge.mqtt.errors import PacketTooLargeError, RemoteProtocolError
 from edge.mqtt.events import OversizeReceived, PublishDropped
 from edge.mqtt.inflight import Inbound
@@ -43,6 +43,33 @@ _ORDERED = _CHANGES | 1 << PacketType.PUBLISH | 1 << PacketType.PUBREL
 _OVERHEAD = 128  # bytes that a waiting packet costs besides its body
 _MAX_CHANGES = 1_000  # unconfirmed SUBSCRIBEs and UNSUBSCRIBEs; decoding them must not stall the caller
 _MAX_HELD_PINGS = 1_000  # answering them must not stall the caller either
+
+
+@dataclass(slots=True)
+class DeferredChanges:
+    """The SUBSCRIBEs and UNSUBSCRIBEs that a connection has set aside: undecoded, and up to a size (I10)."""
+
+    limit: int
+    holds_qos2: bool = False
+    """Whether the session's inbound QoS 2 state is unknown, so that neither PUBLISH nor PUBREL can be answered."""
+    frames: list[tuple[int, bytes]] = field(default_factory=list)
+    size: int = 0
+
+    @property
+    def has_overflowed(self) -> bool:
+        """Whether packets were dropped."""
+        return self.size > self.limit
+
+    def add(self, frame: tuple[int, bytes], size: int) -> None:
+        """Keep a packet if it fits."""
+        self.size += size
+        if not self.has_overflowed:
+            self.frames.append(frame)
+
+    def blocks(self, first: int) -> bool:
+        """Whether the packet with this first byte must wait."""
+        kind, qos = first >> 4, first >> 1 & 3
+        return self.holds_qos2 and (kind == PacketType.PUBREL or (kind == PacketType.PUBLISH and qos == 2))
 
 
 class OrderedServerConnection(ServerConnection):

@@ -1,6 +1,6 @@
 """The data representations of section 1.5: integers, strings, binary data.
 
-Reading goes through a ``Cursor`` over the body of one packet; every fault is a ``RemoteProtocolError``.
+Reading goes through a ``PacketCursor`` over the body of one packet; every fault is a ``RemoteProtocolError``.
 Writing goes through the ``encode_*`` functions; a value that does not fit is a ``LocalProtocolError``.
 """
 
@@ -13,7 +13,7 @@ _MAXIMUM_LENGTH = 0xFFFF
 """Strings and binary data carry a length of two bytes."""
 
 
-class Cursor:
+class PacketCursor:
     """A reading position in the body of one packet.
 
     Args:
@@ -164,3 +164,7 @@ def encode_topic(topic: str) -> bytes:
 def encode_string_pair(value: tuple[str, str]) -> bytes:
     """A UTF-8 String Pair."""
     return encode_string(value[0]) + encode_string(value[1])
+
+
+Cursor = PacketCursor
+"""Its name in earlier releases."""

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError, malformed, violation
 from edge.mqtt.primitives import (
-    Cursor,
+    PacketCursor,
     encode_binary,
     encode_byte,
     encode_four_byte,
@@ -99,17 +99,17 @@ NO_PROPERTIES = Properties()
 
 
 class _Codec(NamedTuple):
-    read: Callable[[Cursor], Any]
+    read: Callable[[PacketCursor], Any]
     write: Callable[[Any], bytes]
 
 
-_BYTE = _Codec(Cursor.byte, encode_byte)
-_TWO_BYTE = _Codec(Cursor.two_byte, encode_two_byte)
-_FOUR_BYTE = _Codec(Cursor.four_byte, encode_four_byte)
-_VARIABLE = _Codec(Cursor.variable, encode_variable)
-_STRING = _Codec(Cursor.string, encode_string)
-_BINARY = _Codec(Cursor.binary, encode_binary)
-_STRING_PAIR = _Codec(Cursor.string_pair, encode_string_pair)
+_BYTE = _Codec(PacketCursor.byte, encode_byte)
+_TWO_BYTE = _Codec(PacketCursor.two_byte, encode_two_byte)
+_FOUR_BYTE = _Codec(PacketCursor.four_byte, encode_four_byte)
+_VARIABLE = _Codec(PacketCursor.variable, encode_variable)
+_STRING = _Codec(PacketCursor.string, encode_string)
+_BINARY = _Codec(PacketCursor.binary, encode_binary)
+_STRING_PAIR = _Codec(PacketCursor.string_pair, encode_string_pair)
 
 
 def _flag(value: Any) -> bool:
@@ -134,7 +134,7 @@ class PropertyRow(NamedTuple):
     repeatable: bool = False
     is_valid: Callable[[Any], bool] | None = None
     fault: ReasonCode = ReasonCode.PROTOCOL_ERROR
-    """The reason code of a value that ``is_valid`` refuses."""
+    """The reason code of a value that ``is_valid`` rejects."""
 
 
 def _in(*places: int) -> frozenset[int]:
@@ -184,7 +184,7 @@ PROPERTY_TABLE: tuple[PropertyRow, ...] = (
 _ROWS = {row.identifier: row for row in PROPERTY_TABLE}
 
 
-def read_properties(cursor: Cursor, place: int) -> Properties:
+def read_properties(cursor: PacketCursor, place: int) -> Properties:
     """Read the properties at the cursor; ``place`` is a packet type or ``WILL``.
 
     Raises:
@@ -196,7 +196,7 @@ def read_properties(cursor: Cursor, place: int) -> Properties:
         return NO_PROPERTIES
     if length > cursor.remaining:
         raise malformed("the property length is larger than the packet")
-    inner = Cursor(cursor.data, cursor.at, cursor.at + length)
+    inner = PacketCursor(cursor.data, cursor.at, cursor.at + length)
     values: dict[str, Any] = {}
     while inner.at < inner.end:
         _read_property(inner, place, values)
@@ -209,7 +209,7 @@ def read_properties(cursor: Cursor, place: int) -> Properties:
     return properties
 
 
-def _read_property(cursor: Cursor, place: int, values: dict[str, Any]) -> None:
+def _read_property(cursor: PacketCursor, place: int, values: dict[str, Any]) -> None:
     identifier = cursor.variable()
     row = _ROWS.get(identifier)
     if row is None or place not in row.places:

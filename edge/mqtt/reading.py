@@ -25,7 +25,7 @@ from edge.mqtt.packets import (
     UnsubAck,
     Unsubscribe,
 )
-from edge.mqtt.primitives import Cursor, decode_string
+from edge.mqtt.primitives import PacketCursor, decode_string
 from edge.mqtt.properties import NO_PROPERTIES, Properties, read_properties
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading_connect import read_connect
@@ -76,7 +76,7 @@ def read_publish(first: int, body: bytes, version: ProtocolVersion) -> Publish:
         properties = NO_PROPERTIES
         if version == 5:
             if body[at]:
-                cursor = Cursor(body, at)
+                cursor = PacketCursor(body, at)
                 properties = read_properties(cursor, PacketType.PUBLISH)
                 at = cursor.at
             else:
@@ -109,7 +109,7 @@ def _new_topic(body: bytes, end: int, version: ProtocolVersion) -> str:
     return topic
 
 
-def _packet_id(cursor: Cursor) -> int:
+def _packet_id(cursor: PacketCursor) -> int:
     packet_id = cursor.two_byte()
     if not packet_id:
         raise violation("a packet identifier is 0")  # [MQTT-2.2.1-3]
@@ -122,7 +122,7 @@ def _read_acknowledgement(packet_class: type[PubAck], kind: PacketType) -> Calla
     def read(_first: int, body: bytes, version: ProtocolVersion) -> PubAck:
         if len(body) == 2 and (body[0] or body[1]):
             return packet_class(body[0] << 8 | body[1])
-        cursor = Cursor(body)
+        cursor = PacketCursor(body)
         packet_id = _packet_id(cursor)
         if version is not V5:
             cursor.finish()
@@ -132,14 +132,14 @@ def _read_acknowledgement(packet_class: type[PubAck], kind: PacketType) -> Calla
     return read
 
 
-def _reason(cursor: Cursor, codes: frozenset[int]) -> int:
+def _reason(cursor: PacketCursor, codes: frozenset[int]) -> int:
     reason = cursor.byte()
     if reason not in codes:
         raise malformed(f"this packet must not carry the reason code {reason:#04x}")
     return reason
 
 
-def _closing_properties(cursor: Cursor, kind: PacketType) -> Properties:
+def _closing_properties(cursor: PacketCursor, kind: PacketType) -> Properties:
     """Trailing properties, which may be omitted together with their length."""
     if not cursor.remaining:
         return NO_PROPERTIES
@@ -149,7 +149,7 @@ def _closing_properties(cursor: Cursor, kind: PacketType) -> Properties:
 
 
 def _read_connack(_first: int, body: bytes, version: ProtocolVersion) -> ConnAck:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     flags = cursor.byte()
     if flags > 1:
         raise malformed("CONNACK has a reserved flag set")  # [MQTT-3.2.2-1]
@@ -175,7 +175,7 @@ def _read_all_steps(first: int, body: bytes, version: ProtocolVersion) -> Packet
     return next(packet for packet in read_in_steps(first, body, version) if packet is not None)
 
 
-def _until_end(cursor: Cursor, read_one: Callable[[], None]) -> Iterator[None]:
+def _until_end(cursor: PacketCursor, read_one: Callable[[], None]) -> Iterator[None]:
     pause_at = cursor.at + STEP_BYTES
     while cursor.remaining:
         if cursor.at >= pause_at:
@@ -185,7 +185,7 @@ def _until_end(cursor: Cursor, read_one: Callable[[], None]) -> Iterator[None]:
 
 
 def _subscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Subscribe | None]:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     packet_id = _packet_id(cursor)
     properties = read_properties(cursor, PacketType.SUBSCRIBE) if version is V5 else NO_PROPERTIES
     if len(properties.subscription_identifiers) > 1:
@@ -199,7 +199,7 @@ def _subscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Subscrib
     yield Subscribe(packet_id, tuple(subscriptions), properties)
 
 
-def _filter(cursor: Cursor) -> str:
+def _filter(cursor: PacketCursor) -> str:
     """The next filter in canonical form, so that later code treats `$queue/` as an ordinary share group."""
     topic_filter = cursor.string()
     try:
@@ -224,14 +224,14 @@ def _subscription(topic_filter: str, options: int, version: ProtocolVersion) -> 
 
 
 def _read_suback(_first: int, body: bytes, version: ProtocolVersion) -> SubAck:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     packet_id = _packet_id(cursor)
     properties = read_properties(cursor, PacketType.SUBACK) if version is V5 else NO_PROPERTIES
     codes = ALLOWED_CODES[PacketType.SUBACK] if version is V5 else SUBACK_CODES_V3
     return SubAck(packet_id, _reasons(cursor, codes), properties)
 
 
-def _reasons(cursor: Cursor, codes: frozenset[int]) -> tuple[int, ...]:
+def _reasons(cursor: PacketCursor, codes: frozenset[int]) -> tuple[int, ...]:
     reasons = tuple(cursor.take(cursor.remaining))
     if not reasons or not codes.issuperset(reasons):
         raise malformed("an acknowledgement has no reason code, or one that it must not carry")
@@ -239,7 +239,7 @@ def _reasons(cursor: Cursor, codes: frozenset[int]) -> tuple[int, ...]:
 
 
 def _unsubscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Unsubscribe | None]:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     packet_id = _packet_id(cursor)
     properties = read_properties(cursor, PacketType.UNSUBSCRIBE) if version is V5 else NO_PROPERTIES
     filters: list[str] = []
@@ -250,7 +250,7 @@ def _unsubscribe_steps(body: bytes, version: ProtocolVersion) -> Iterator[Unsubs
 
 
 def _read_unsuback(_first: int, body: bytes, version: ProtocolVersion) -> UnsubAck:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     packet_id = _packet_id(cursor)
     if version is not V5:
         cursor.finish()
@@ -260,17 +260,17 @@ def _read_unsuback(_first: int, body: bytes, version: ProtocolVersion) -> UnsubA
 
 
 def _read_pingreq(_first: int, body: bytes, _version: ProtocolVersion) -> PingReq:
-    Cursor(body).finish()
+    PacketCursor(body).finish()
     return PingReq()
 
 
 def _read_pingresp(_first: int, body: bytes, _version: ProtocolVersion) -> PingResp:
-    Cursor(body).finish()
+    PacketCursor(body).finish()
     return PingResp()
 
 
 def _read_disconnect(_first: int, body: bytes, version: ProtocolVersion) -> Disconnect:
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     if version is not V5:
         cursor.finish()
     if not body:
@@ -282,7 +282,7 @@ def _read_disconnect(_first: int, body: bytes, version: ProtocolVersion) -> Disc
 def _read_auth(_first: int, body: bytes, _version: ProtocolVersion) -> Auth:
     if not body:
         return Auth()
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     reason = _reason(cursor, ALLOWED_CODES[PacketType.AUTH])
     properties = read_properties(cursor, PacketType.AUTH)
     cursor.finish()

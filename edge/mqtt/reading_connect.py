@@ -5,7 +5,7 @@ Errors include the version to respond in, because none has been negotiated yet.
 
 from edge.mqtt.errors import RemoteProtocolError, malformed, violation
 from edge.mqtt.packets import Connect, Will
-from edge.mqtt.primitives import Cursor
+from edge.mqtt.primitives import PacketCursor
 from edge.mqtt.properties import NO_PROPERTIES, WILL, read_properties
 from edge.mqtt.protocol import BRIDGE_FLAG, PROTOCOL_NAMES, PacketType, ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -26,7 +26,7 @@ def read_connect(_first: int, body: bytes, _version: ProtocolVersion) -> Connect
         RemoteProtocolError: Its ``version`` is that of the CONNECT, a fallback if that is unsupported, or None if the
             protocol is not MQTT.
     """
-    cursor = Cursor(body)
+    cursor = PacketCursor(body)
     name, level = cursor.binary(), cursor.byte()
     is_bridge = level in _BRIDGE_LEVELS
     version = _version_of(name, level - BRIDGE_FLAG if is_bridge else level)
@@ -50,7 +50,7 @@ def _version_of(name: bytes, level: int) -> ProtocolVersion:
     return version
 
 
-def _read_connect(cursor: Cursor, version: ProtocolVersion, is_bridge: bool) -> Connect:
+def _read_connect(cursor: PacketCursor, version: ProtocolVersion, is_bridge: bool) -> Connect:
     flags = cursor.byte()
     if version is not V3_1:
         _check_flags(flags, version)
@@ -83,12 +83,12 @@ def _check_flags(flags: int, version: ProtocolVersion) -> None:
         raise malformed("a password needs a user name")  # [MQTT-3.1.2-22] of 3.1.1; v5 allows it
 
 
-def _is_left_out(cursor: Cursor, version: ProtocolVersion) -> bool:
+def _is_left_out(cursor: PacketCursor, version: ProtocolVersion) -> bool:
     """MQTT 3.1 lets clients set the flags of user name and password and leave the fields out."""
     return version is V3_1 and not cursor.remaining
 
 
-def _read_will(cursor: Cursor, flags: int, version: ProtocolVersion) -> Will:
+def _read_will(cursor: PacketCursor, flags: int, version: ProtocolVersion) -> Will:
     qos = flags >> 3 & 3
     if qos == 3:
         raise malformed("the will has QoS 3")  # [MQTT-3.1.2-12]

@@ -1,6 +1,6 @@
 """The server side of a connection. ``ordered_server`` adds ordering and back-pressure for a gateway.
 
-``ConnectReceived`` waits for ``accept`` or ``refuse``, each message at QoS 1 and 2 for ``confirm_publish``; pings,
+``ConnectReceived`` waits for ``accept`` or ``reject``, each message at QoS 1 and 2 for ``confirm_publish``; pings,
 releases and the in-flight window are handled internally.
 """
 
@@ -229,7 +229,7 @@ class ServerConnection(Connection):
                 return
             self._use_version(error.version)
         if self._state in (State.AWAITING_CONNECT, State.AWAITING_ACCEPT, State.AUTHENTICATING):
-            self._refuse(error.reason_code, error.message)
+            self._reject(error.reason_code, error.message)
         else:
             super()._fail(error)
 
@@ -241,9 +241,10 @@ class ServerConnection(Connection):
         assigned_client_id: str | None = None,
         *,
         session: Session | None = None,
-        is_kept: bool = False,
+        is_persistent: bool = False,
         properties: Properties = NO_PROPERTIES,
         now: float | None = None,
+        is_kept: bool = False,
     ) -> None:
         """Send CONNACK, resend the session's in-flight messages, and process any packets that followed the CONNECT.
 
@@ -253,11 +254,12 @@ class ServerConnection(Connection):
             session_present: Whether the client resumes a session.
             assigned_client_id: The id for a client that sent an empty one.
             session: The in-flight state from an earlier connection; empty by default.
-            is_kept: Whether the application persists the session. If so, PUBREL emits ``ReleaseReceived`` and PUBCOMP
-                waits for ``confirm_release``.
+            is_persistent: Whether the application persists the session. If so, PUBREL emits ``ReleaseReceived`` and
+                PUBCOMP waits for ``confirm_release``.
             properties: Extra CONNACK properties (MQTT 5.0), such as the session expiry interval or authentication
                 data. Those derived from ``limits`` are added here.
             now: The start of the keep alive. Defaults to the last time passed in.
+            is_kept: The name of ``is_persistent`` in earlier releases.
 
         Raises:
             LocalProtocolError: No CONNECT is pending, or the assigned id is missing.
@@ -272,7 +274,7 @@ class ServerConnection(Connection):
         if not self._send(ConnAck(session_present, ReasonCode.SUCCESS, properties)):
             self._end(ReasonCode.PACKET_TOO_LARGE, will_wanted=False)  # [MQTT-3.1.2-24]
             return
-        self._is_persistent = is_kept
+        self._is_persistent = is_persistent or is_kept
         self._framer.use_maximum(self.limits.maximum_packet_size)
         if session is not None:
             self._use_session(session)
@@ -312,7 +314,7 @@ class ServerConnection(Connection):
         # A client id with wildcards would make the response topic invalid.
         return None if "+" in client_id or "#" in client_id else template.replace("${clientid}", client_id)
 
-    def refuse(self, reason: int, reason_string: str | None = None) -> None:
+    def reject(self, reason: int, reason_string: str | None = None) -> None:
         """Reject the CONNECT with a CONNACK, or just close if MQTT 3.x has no matching return code.
 
         Does nothing if the connection has closed. Then drain as after ``receive_data``.
@@ -321,9 +323,12 @@ class ServerConnection(Connection):
             LocalProtocolError: No CONNECT is pending.
         """
         if self._is_waiting():
-            self._refuse(reason, reason_string)
+            self._reject(reason, reason_string)
 
-    def _refuse(self, reason: int, reason_string: str | None) -> None:
+    refuse = reject
+    """Its name in earlier releases."""
+
+    def _reject(self, reason: int, reason_string: str | None) -> None:
         if self._version is V5:
             self._send(ConnAck(False, connack_code(reason), explained(reason_string)))
         elif return_code(reason) is not None:

@@ -11,7 +11,7 @@ The server side::
             │                          │ ▲                                  │ DISCONNECT, fault, end of file,
             │            CONNECT with  ▼ │ (no such way back)               │ keep alive, disconnect()
             │              method: AUTHENTICATING ──accept()──► CONNECTED   │
-            └──fault, timeout──► CLOSED ◄──refuse(), fault──────────────────┘
+            └──fault, timeout──► CLOSED ◄──reject(), fault──────────────────┘
 
 * In AWAITING_ACCEPT the application is deciding, which may involve Kafka or another node. The client may send packets
   before the CONNACK; they stay buffered until ``accept()``, hence the empty set in the table.

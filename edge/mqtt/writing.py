@@ -110,7 +110,7 @@ def _qos(qos: int) -> int:
 
 def _write_connack(packet: ConnAck, version: ProtocolVersion) -> bytes:
     if packet.session_present and packet.reason_code:
-        raise LocalProtocolError("a refused connection has no session")  # [MQTT-3.2.2-6]
+        raise LocalProtocolError("a rejected connection has no session")  # [MQTT-3.2.2-6]
     if version is V5:
         code = _reason(packet.reason_code, PacketType.CONNACK)
         tail = encode_properties(packet.properties, PacketType.CONNACK)

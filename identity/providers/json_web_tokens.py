@@ -34,7 +34,7 @@ class TokenRequirements:
     leeway: float = 0.0
     """Allowed clock skew in seconds."""
     must_expire: bool = True
-    """Whether a token without `exp` is refused."""
+    """Whether a token without `exp` is rejected."""
     claims: Mapping[str, str] = field(default_factory=dict)
     """Required claims and their values, which may contain `${username}` or `${clientid}`."""
     client_type_claim: str = "client_type"

@@ -13,9 +13,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from scramp import ScramException, ScramMechanism
+from typing_extensions import override
 
 from identity.answers import Answer, Failure, Skipped, Success
 from identity.attempt import ConnectAttempt
+from identity.chain import EnhancedProvider
 from identity.conversation import Challenge, Proven
 from identity.credentials import ScramCredentials, ScramLookup, ScramVerifier
 from identity.errors import DatabaseUnavailableError, InvalidError
@@ -27,7 +29,7 @@ _MAX_DATA = 1024  # bounds SASLprep's cost (microseconds per byte); real message
 _KEY_BYTES = {"SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64}
 
 
-class ScramProvider:
+class ScramProvider(EnhancedProvider):
     """Authenticates clients by SCRAM."""
 
     name = "scram"
@@ -59,10 +61,10 @@ class ScramProvider:
         """Skip a CONNECT that has no authentication method."""
         return Skipped("the client sent no authentication method")
 
+    @override
     def new_conversation(
         self, method: str, attempt: ConnectAttempt, username: str | None = None
     ) -> ScramConversation:
-        """See `identity.chain.EnhancedProvider`."""
         return ScramConversation(self, method, attempt, username)
 
     async def close(self) -> None:

@@ -16,7 +16,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from kafkaio.batches import Batch
 from kafkaio.clients import new_consumer
 from kafkaio.groups.members import committed_offsets
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, State, Takeover, Write
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State, Takeover, Write
 from kafkaio.groups.stalls import Stalls
 from kafkaio.groups.writers import Writers
 from kafkaio.offsets import Offsets
@@ -67,7 +67,7 @@ class _Loaders:
 class Assignment(Generic[State]):
     """Loads partitions in the background, and fetches each from where its state ends."""
 
-    def __init__(self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls) -> None:
+    def __init__(self, spec: GroupSpec, role: GroupRole[State], consumer: Consumer, stalls: Stalls) -> None:
         self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
         self._slots: dict[int, _Slot[State]] = {}
         self._id_of = spec.transactional_id or str

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+from kafkaio.clients import new_consumer
 from kafkaio.shared_clients import shared_clients
 from sluicemq.kafka.connection import Kafka
 
 log = logging.getLogger(__name__)
 
+_POLL = 0.05  # seconds
 _DESCRIBE = 2.0  # seconds; short, so that a broker that has gone silent is noticed
 
 
@@ -67,3 +70,16 @@ def committed_offsets(
         if one.error is not None:
             raise KafkaException(one.error)
     return found
+
+
+def await_committed(kafka: Kafka, group: str, topic: str, offsets: Mapping[int, int], seconds: float) -> bool:
+    """Whether a group commits the records at these offsets, by partition, in time. Blocks."""
+    deadline = time.monotonic() + seconds
+    with closing(new_consumer(kafka, {"group.id": group})) as consumer:
+        while (left := deadline - time.monotonic()) > 0:
+            with suppress(KafkaException):
+                found = committed_offsets(consumer, topic, offsets, left)
+                if all(one.offset > offsets[one.partition] for one in found):
+                    return True
+            time.sleep(_POLL)
+    return False

@@ -131,7 +131,7 @@ class GroupBatch(Generic[State]):
         self.progressed_at = time.monotonic()
 
 
-class Role(ABC, Generic[State]):
+class GroupRole(ABC, Generic[State]):
     """The work of a group member. After a failure, state is reloaded from Kafka and never repaired."""
 
     @abstractmethod

@@ -43,7 +43,7 @@ class Stalls:
         clock: Callable[[], float] = time.monotonic,
         limit: Callable[[float, float], float] = lambda seconds, _round_trips: seconds,
     ) -> None:
-        """Args: `limit` is the cluster's `RoundTrip.limit`."""
+        """`limit` is the cluster's `RoundTrip.limit`."""
         self._name, self._clock, self._limit = name, clock, limit
         self._retriable = (KafkaException, KafkaIOError, *retriable)
         self._stalls: dict[Subject, _Stall] = {}

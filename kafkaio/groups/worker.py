@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from kafkaio.batches import offset_of, poll_batch
 from kafkaio.clients import group_settings, new_consumer
 from kafkaio.groups.assignment import Assignment
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, State
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, State
 from kafkaio.groups.stalls import Stalls
 from sluicemq.kafka.errors import KafkaNotReadyError
 from sluicemq.kafka.timeouts import round_trip
@@ -53,8 +53,10 @@ class _JoinTimeoutError(KafkaNotReadyError):
 class GroupWorker(Generic[State]):
     """Runs a role as a member of a consumer group, and rejoins after any failure."""
 
-    def __init__(self, spec: GroupSpec, role: Role[State], after: GroupWorker[State] | None = None) -> None:
-        """Args: `after` is a worker with the same transactional ids, which has to end before this one joins."""
+    def __init__(
+        self, spec: GroupSpec, role: GroupRole[State], after: GroupWorker[State] | None = None
+    ) -> None:
+        """`after` is a worker with the same transactional ids, which has to end before this one joins."""
         self.stopping = threading.Event()
         """Set it to stop without waiting."""
         self.loaded = threading.Event()
@@ -108,7 +110,7 @@ class _Member(Generic[State]):
     """The life of one consumer."""
 
     def __init__(
-        self, spec: GroupSpec, role: Role[State], consumer: Consumer, stalls: Stalls, join_timeout: float
+        self, spec: GroupSpec, role: GroupRole[State], consumer: Consumer, stalls: Stalls, join_timeout: float
     ) -> None:
         self._spec, self._role, self._consumer, self._stalls = spec, role, consumer, stalls
         self._assignment = Assignment(spec, role, consumer, stalls)

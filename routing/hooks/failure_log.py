@@ -23,7 +23,6 @@ from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from kafkaio.topics import create_topics
-from routing.metrics import PREFIX
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaIOError
 from telemetry.escaping import printable
@@ -89,10 +88,10 @@ class FailureTally(Collector):
     def collect(self) -> Iterator[Metric]:
         """Two series for each hook that has failed."""
         counts = CounterMetricFamily(
-            f"{PREFIX}hook_failures", "Messages on which a hook has failed.", labels=["hook"]
+            "sluicemq_router_hook_failures", "Messages on which a hook has failed.", labels=["hook"]
         )
         offsets = GaugeMetricFamily(
-            f"{PREFIX}hook_last_failure_offset",
+            "sluicemq_router_hook_last_failure_offset",
             "Offset of the last message on which a hook has failed.",
             labels=["hook", "topic", "partition"],
         )

@@ -68,7 +68,7 @@ class Hooks:
         self._check_plan(spark)
 
     @property
-    def makes_more(self) -> bool:
+    def has_rules(self) -> bool:
         """Whether any rules are configured."""
         return bool(self._rules)
 

@@ -87,12 +87,12 @@ def handle_failures(messages: DataFrame, transformation: Transformation, reports
     """
     has_failed, source = F.col(ERROR).isNotNull(), F.col(SOURCE)
     source = source.withField("passes_by", source["passes_by"] | has_failed)
-    is_kept = F.lit(transformation.on_error == SKIP) | ~has_failed
+    is_persistent = F.lit(transformation.on_error == SKIP) | ~has_failed
     others = [name for name in messages.columns if name not in (SOURCE, ERROR)]
     if reports_to is None:
-        return messages.where(is_kept).select(*others, source.alias(SOURCE))
+        return messages.where(is_persistent).select(*others, source.alias(SOURCE))
     report = as_report(source, transformation.name, F.col(ERROR), reports_to)
-    rows = F.array(F.when(is_kept, source), F.when(has_failed, report))
+    rows = F.array(F.when(is_persistent, source), F.when(has_failed, report))
     return messages.select(*others, F.explode(rows).alias(SOURCE)).where(F.col(SOURCE).isNotNull())
 
 

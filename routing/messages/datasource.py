@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql.datasource import (
     DataSource,
     DataSourceReader,
@@ -18,25 +19,52 @@ from pyspark.sql.datasource import (
     DataSourceWriter,
     InputPartition,
 )
+from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import BinaryType, NullType, StringType, StructType
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
 from routing.connection_options import check_options, load_connection
 from routing.messages.inbox import check_inbox
+from routing.messages.rows import message_rows
 from routing.messages.writer import BatchInboxWriter, StreamInboxWriter
 from routing.routes.kafka import RouteLog
-from routing.routes.log_stream import LogPart
+from routing.routes.log_stream import LogPart, LogStreamReader
+from routing.routes.views import batches_of
 from sluicemq.columns.filters import NamedFilter
 from sluicemq.columns.published import published_columns
 from sluicemq.formats.message_table import MESSAGES_TABLE_DDL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
+from sluicemq.formats.topics import matches
 
 if TYPE_CHECKING:
-    import pyarrow as pa  # type: ignore[import-untyped]
+    import pyarrow as pa
 
 _READ_OPTIONS = ("topic", "start", "end")
+
+
+class MessagesStreamReader(LogStreamReader):
+    """Streams `tbmq.msg.all`."""
+
+    def __init__(self, log: RouteLog, start: LogPosition, schema: StructType, filter: str | None) -> None:
+        super().__init__(log, start)
+        self._schema, self._filter = schema, filter
+
+    def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
+        """The rows of one partition."""
+        assert isinstance(partition, LogPart)  # noqa: S101 - narrows the type
+        return message_batches(self._log, partition, self._schema, self._filter)
+
+
+def message_batches(
+    log: RouteLog, part: LogPart, schema: StructType, filter: str | None
+) -> Iterator[pa.RecordBatch]:
+    """The messages in a range that match a filter; all of them for None."""
+    rows = message_rows(log, part.partition, part.start, part.end)
+    if filter is not None:
+        rows = (row for row in rows if matches(filter, row["topic"]))
+    return batches_of(rows, to_arrow_schema(schema, timezone="UTC"))
 
 
 class MqttMessages(DataSource):
@@ -48,7 +76,8 @@ class MqttMessages(DataSource):
         check_access: `false` skips a reader's check of credentials and ACLs.
         topic_prefix: The Kafka topic prefix; by default `tbmq`.
         topic: Read only messages that match this MQTT filter; by default all, including `$SYS`.
-        start, end: Log positions (sluicemq.formats.moments); by default earliest and latest. A stream starts at latest.
+        start, end: Log positions (sluicemq.formats.positions); by default earliest and latest. A stream starts at
+            latest.
         qos, retain: For written rows without their own; by default 0 and false.
     """
 
@@ -71,20 +100,18 @@ class MqttMessages(DataSource):
             load_connection(self.options, self.name(), topic),
             topic,
             schema,
-            Moment.parse(self.options.get("start", EARLIEST)),
-            Moment.parse(self.options.get("end", LATEST)),
+            LogPosition.parse(self.options.get("start", EARLIEST)),
+            LogPosition.parse(self.options.get("end", LATEST)),
             self._filter(),
         )
 
     def streamReader(self, schema: StructType) -> DataSourceStreamReader:  # noqa: N802 - Spark's name.
         """A stream for the options given."""
-        from routing.messages.readers import MessagesStreamReader
-
         check_options(self.options, f"a stream of {self.name()}", ("topic", "start"))
         topic = self._topics.publishes
         log = RouteLog(load_connection(self.options, self.name(), topic), topic)
         return MessagesStreamReader(
-            log, Moment.parse(self.options.get("start", LATEST)), schema, self._filter()
+            log, LogPosition.parse(self.options.get("start", LATEST)), schema, self._filter()
         )
 
     def writer(self, schema: StructType, overwrite: bool) -> DataSourceWriter:
@@ -140,8 +167,8 @@ class MqttMessagesReader(DataSourceReader):
     bootstrap: Kafka
     topic: str
     schema: StructType
-    start: Moment
-    end: Moment
+    start: LogPosition
+    end: LogPosition
     filter: str | None = None
 
     def partitions(self) -> list[InputPartition]:
@@ -152,7 +179,5 @@ class MqttMessagesReader(DataSourceReader):
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         """The rows of one partition."""
-        from routing.messages.readers import message_batches
-
         assert isinstance(partition, LogPart)  # noqa: S101 - narrows the type
         return message_batches(RouteLog(self.bootstrap, self.topic), partition, self.schema, self.filter)

@@ -12,7 +12,7 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import WILL
 from sluicemq.formats.message_table import HIGHEST_AT_MS, PROBE_KEY
-from sluicemq.formats.moments import record_time
+from sluicemq.formats.positions import record_time
 
 _UINT32 = 0xFFFF_FFFF
 _Value = TypeVar("_Value")

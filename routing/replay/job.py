@@ -30,7 +30,7 @@ from routing.routes.assumptions import Assumptions
 from routing.transforms.explained import explain_clients, explain_targets
 from sluicemq.formats.errors import ContractError
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.formats.text_files import read_text
 from sluicemq.kafka.errors import KafkaIOError
 
@@ -58,8 +58,10 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
     add_kafka_options(parser)
     parser.add_argument("--topic-prefix", default=DEFAULT_PREFIX, help="prefix of the source Kafka topics")
     parser.add_argument("--archive", metavar="DIR", help="read messages from an archive instead of Kafka")
-    moment = "earliest, latest, a time with its zone, or offsets as JSON"
-    parser.add_argument("--start", default=EARLIEST, metavar="POSITION", help=f"start of the range: {moment}")
+    position = "earliest, latest, a time with its zone, or offsets as JSON"
+    parser.add_argument(
+        "--start", default=EARLIEST, metavar="POSITION", help=f"start of the range: {position}"
+    )
     parser.add_argument("--end", default=LATEST, metavar="POSITION", help="end of the range (exclusive)")
     parser.add_argument(
         "--as-of", default=LATEST, metavar="POSITION", help="use the subscription table as of this position"
@@ -98,7 +100,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Command:
         parser.error("--checkpoint and --into must be used together")
     try:
         for text in (given.start, given.end, given.as_of):
-            Moment.parse(text)
+            LogPosition.parse(text)
         for prefix in filter(None, (given.topic_prefix, given.into)):
             KafkaTopics(prefix)
         assumptions = Assumptions.of(_rows(given.add), _rows(given.remove))

@@ -12,7 +12,7 @@ from kafkaio import Kafka
 from routing.errors import ReplayError
 from sluicemq.columns.archive import Archive
 from sluicemq.formats.errors import ArchiveError
-from sluicemq.formats.moments import Moment
+from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka.source import source_options
 
 
@@ -31,7 +31,7 @@ def read_range(
     return spark.read.format("kafka").options(**options).load()
 
 
-def read_archive(spark: SparkSession, path: str, start: Moment, end: Moment) -> DataFrame:
+def read_archive(spark: SparkSession, path: str, start: LogPosition, end: LogPosition) -> DataFrame:
     """Read archived records between two positions: Kafka's columns, and the partition columns `date` and `hour`.
 
     Raises:

@@ -25,7 +25,7 @@ from routing.transforms.explained import explain_clients, explain_targets
 from routing.transforms.in_band import drop_in_band
 from sluicemq.columns.messages import without_probes
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment, Position
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
 
 GENERATION = 0
 """No router uses this number. It would appear only in probe answers, and probes are not replayed."""
@@ -44,15 +44,15 @@ class Replay:
     kafka_config: str | Path | None = None
     """A client.properties file with TLS and SASL settings; by default `SLUICEMQ_KAFKA_CONFIG`."""
 
-    def messages(self, start: Position = EARLIEST, end: Position = LATEST) -> DataFrame:
-        """The records between two positions (sluicemq.formats.moments), in the schema of Spark's Kafka source.
+    def messages(self, start: PositionLike = EARLIEST, end: PositionLike = LATEST) -> DataFrame:
+        """The records between two positions (sluicemq.formats.positions), in the schema of Spark's Kafka source.
 
         `read_messages` converts them to typed columns. Archived records are unordered.
 
         Raises:
-            MomentError: A position is malformed or outside the log.
+            PositionError: A position is malformed or outside the log.
         """
-        first, last = Moment.parse(start), Moment.parse(end)
+        first, last = LogPosition.parse(start), LogPosition.parse(end)
         if self.archive is not None:
             return read_archive(self.spark, self.archive, first, last)
         kafka = self._connect(self.topics.publishes)
@@ -60,7 +60,7 @@ class Replay:
         return read_range(self.spark, kafka, self.topics, first.resolve(log), last.resolve(log))
 
     def table(
-        self, as_of: Position = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
+        self, as_of: PositionLike = LATEST, add: Rows = (), remove: Rows = (), is_part_enough: bool = False
     ) -> ChosenTable:
         """The subscription table at a point in time, with optional what-if changes.
 
@@ -71,7 +71,7 @@ class Replay:
             is_part_enough: Accept a table that compaction may have left incomplete, instead of failing.
 
         Raises:
-            MomentError: The position is invalid.
+            PositionError: The position is invalid.
             ChangeError: A change is invalid.
         """
         kafka = self._connect(self.topics.subscriptions)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -17,13 +17,13 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.query import StreamingQuery
 
-from contracts.kafka_topics import KafkaTopics
+from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from kafkaio import Kafka
 from kafkaio.record_limits import record_limit
+from kafkaio.topics import create_topics
 from routing.errors import ReplayError
 from routing.pipeline import route
 from routing.records import sink_options, stream_publishes, write_records
-from routing.replay.destinations import create_missing, destinations
 from routing.replay.records import read_archive, read_range
 from routing.replay.replay import GENERATION, replayed
 from routing.replay.table import choose_table, shapes_of_routes
@@ -31,10 +31,12 @@ from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
 from routing.size_guard import SizeLimits
 from sluicemq.columns.offsets import before_offsets
-from sluicemq.formats.moments import Moment
+from sluicemq.formats.positions import LogPosition
 
 _FILE, _ROUTES, _CHECKPOINT = "replay.json", "routes", "query"
 _WATCH_SECONDS = 0.5
+_KEPT_MS = 7 * 86_400_000
+"""Long enough for people to inspect the result."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +50,7 @@ class ReplayRequest:
     """The prefix of those to write."""
     start: str
     end: str
-    """`start`, `end` and `as_of` are log positions (sluicemq.formats.moments)."""
+    """`start`, `end` and `as_of` are log positions (sluicemq.formats.positions)."""
     as_of: str
     assumptions: Assumptions = field(default_factory=Assumptions)
     archive: str | None = None
@@ -72,7 +74,7 @@ class ReplayFolder:
 
         Raises:
             ReplayError: The directory belongs to another replay.
-            MomentError, RouteTableError: A position is invalid or cannot be resolved.
+            PositionError, RouteTableError: A position is invalid or cannot be resolved.
         """
         file = Path(self.path) / _FILE
         if file.exists():
@@ -87,8 +89,8 @@ class ReplayFolder:
         offsets: dict[str, dict[str, int]] = {}
         if request.archive is None:
             log = RouteLog(request.kafka, source.publishes)
-            for name, moment in (("starts", request.start), ("ends", request.end)):
-                resolved = Moment.parse(moment).resolve(log)
+            for name, position in (("starts", request.start), ("ends", request.end)):
+                resolved = LogPosition.parse(position).resolve(log)
                 offsets[name] = {str(partition): offset for partition, offset in resolved.items()}
         table = choose_table(
             spark, request.kafka, source, request.as_of, request.assumptions, request.is_part_enough
@@ -118,7 +120,7 @@ def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[
     Raises:
         ReplayError: It would write to the topics that gateways read, or the directory belongs to another replay.
         KafkaNotReadyError: Kafka rejects a topic.
-        MomentError, RouteTableError: See `ReplayFolder.choose`.
+        PositionError, RouteTableError: See `ReplayFolder.choose`.
     """
     if request.into == request.source:
         raise ReplayError(
@@ -136,7 +138,9 @@ def run_replay(spark: SparkSession, request: ReplayRequest, folder: str) -> set[
         return route(given, routes, shapes, into, GENERATION, limits=limits)
 
     if request.archive is not None:
-        archive = read_archive(spark, request.archive, Moment.parse(request.start), Moment.parse(request.end))
+        archive = read_archive(
+            spark, request.archive, LogPosition.parse(request.start), LogPosition.parse(request.end)
+        )
         found = destinations(routed(archive))
         create_missing(request.kafka, found, source, into)
         ordered = archive.repartition("partition").sortWithinPartitions("partition", "offset")
@@ -166,3 +170,26 @@ def _finish(query: StreamingQuery, topic: str, ends: Mapping[int, int]) -> None:
 def _offsets(reported: Any, topic: str) -> dict[int, int]:
     found = json.loads(reported) if isinstance(reported, str) else reported or {}
     return {int(partition): offset for partition, offset in found.get(topic, {}).items()}
+
+
+def destinations(records: DataFrame) -> set[str]:
+    """The distinct destination topics of routed records. Scans all rows, but only that column."""
+    return {row.topic for row in records.select("topic").distinct().collect()}
+
+
+def create_missing(bootstrap: Kafka, wanted: Iterable[str], source: KafkaTopics, into: KafkaTopics) -> None:
+    """Create the missing ones, each with the partition count of its original and the replication of the source.
+
+    Raises:
+        KafkaNotReadyError: Kafka rejects one.
+    """
+    existing = RouteLog(bootstrap, source.subscriptions).existing_topics()
+    limit = record_limit(bootstrap, source.persisted)
+    new = []
+    for name in sorted(set(wanted) - existing):
+        original = source.prefix + name.removeprefix(into.prefix)
+        partitions = RouteLog(bootstrap, original).partitions() if original in existing else 1
+        config = {"max.message.bytes": str(limit), "retention.ms": str(_KEPT_MS)}
+        new.append(KafkaTopic(name, partitions, config))
+    # A replay from an archive needs no tbmq.msg.all, but always the subscriptions.
+    create_topics(bootstrap, new, like=source.subscriptions)

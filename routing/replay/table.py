@@ -15,7 +15,7 @@ from routing.routes.assumptions import Assumptions
 from routing.routes.datasource import MqttRoutes
 from routing.routes.kafka import RouteLog
 from routing.sources import register_sources
-from sluicemq.formats.moments import LATEST, Moment, Position, encode_offsets
+from sluicemq.formats.positions import LATEST, LogPosition, PositionLike, encode_offsets
 from sluicemq.formats.topics import Shape
 
 Rows = DataFrame | Iterable[Mapping[str, Any]]
@@ -45,19 +45,19 @@ def choose_table(
     spark: SparkSession,
     kafka: Kafka,
     topics: KafkaTopics,
-    as_of: Position = LATEST,
+    as_of: PositionLike = LATEST,
     assumptions: Assumptions = Assumptions(),  # noqa: B008 - it is frozen
     is_part_enough: bool = False,
 ) -> ChosenTable:
     """Fix the table at a position. Possible loss through compaction is reported only when it is read.
 
     Raises:
-        MomentError: The position is malformed or outside the log.
+        PositionError: The position is malformed or outside the log.
         RouteTableError: Kafka does not answer.
     """
     register_sources(spark)
-    moment = Moment.parse(as_of)
-    version = moment.resolve(RouteLog(kafka, topics.subscriptions))
+    position = LogPosition.parse(as_of)
+    version = position.resolve(RouteLog(kafka, topics.subscriptions))
     reader = (
         spark.read.format(MqttRoutes.name())
         .options(**connection_options(kafka))
@@ -65,7 +65,7 @@ def choose_table(
         .option("as_of", encode_offsets(version))
         .option("assume", assumptions.encode())
         # The log may grow before it is read, but compaction will not have reached this offset by then.
-        .option("incomplete", "allow" if is_part_enough or moment.end == LATEST else "error")
+        .option("incomplete", "allow" if is_part_enough or position.end == LATEST else "error")
     )
     return ChosenTable(
         reader.load().persist(),

@@ -24,7 +24,7 @@ from routing.connection_options import check_options, load_connection
 from routing.routes.assumptions import Assumptions
 from sluicemq.formats.message_table import CHANGES_TABLE_DDL, SUBSCRIPTIONS_TABLE_DDL
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 
 if TYPE_CHECKING:
     import pyarrow as pa  # type: ignore[import-untyped]
@@ -51,7 +51,7 @@ class MqttRoutes(DataSource):
         view: `routes` (contracts.route_table), `subscriptions` or `changes` (sluicemq.formats.message_table).
         snapshot_dir: The local snapshot directory; by default under the system's temporary directory.
         shapes: The shapes that the query matches, joined by `;`; by default all.
-        as_of: Fixes the table at a log position (sluicemq.formats.moments) instead of reading it live.
+        as_of: Fixes the table at a log position (sluicemq.formats.positions) instead of reading it live.
         assume: What-if changes (routing.routes.assumptions).
         incomplete: `allow` accepts a past table that compaction may have left incomplete, instead of failing.
         start, end: The range of the view `changes`; by default earliest to latest. A stream has no end.
@@ -73,14 +73,14 @@ class MqttRoutes(DataSource):
 
         if self._view == "changes":
             return ChangesReader(
-                self._connect(), self._topics, schema, self._moment("start"), self._moment("end")
+                self._connect(), self._topics, schema, self._position("start"), self._position("end")
             )
         if self._view == "subscriptions" or self.options.keys() & {"as_of", "assume"}:
             return PastReader(
                 self._connect(),
                 self._topics,
                 schema if self._view == "subscriptions" else None,
-                self._moment("as_of"),
+                self._position("as_of"),
                 Assumptions.parse(self.options.get("assume", "[]")),
                 is_part_enough=self.options.get("incomplete") == "allow",
             )
@@ -97,7 +97,7 @@ class MqttRoutes(DataSource):
 
         if self._view != "changes":
             raise ValueError('only the changes view supports streaming: add .option("view", "changes")')
-        return ChangesStreamReader(self._connect(), self._topics, schema, self._moment("start"))
+        return ChangesStreamReader(self._connect(), self._topics, schema, self._position("start"))
 
     @property
     def _view(self) -> str:
@@ -113,8 +113,8 @@ class MqttRoutes(DataSource):
     def _topics(self) -> KafkaTopics:
         return KafkaTopics(self.options.get("topic_prefix", DEFAULT_PREFIX))
 
-    def _moment(self, option: str) -> Moment:
-        return Moment.parse(self.options.get(option, EARLIEST if option == "start" else LATEST))
+    def _position(self, option: str) -> LogPosition:
+        return LogPosition.parse(self.options.get(option, EARLIEST if option == "start" else LATEST))
 
 
 class MqttRoutesReader(DataSourceReader):

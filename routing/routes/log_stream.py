@@ -9,7 +9,7 @@ from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
 from pyspark.sql.streaming.datasource import ReadLimit, SupportsTriggerAvailableNow
 
 from routing.routes.kafka import RouteLog
-from sluicemq.formats.moments import Moment
+from sluicemq.formats.positions import LogPosition
 
 
 @dataclass
@@ -26,7 +26,7 @@ class LogPart(InputPartition):
 class LogStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow, ABC):
     """Subclasses `read` a `LogPart`. Spark's offsets map each partition, as text, to the next offset to read."""
 
-    def __init__(self, log: RouteLog, start: Moment) -> None:
+    def __init__(self, log: RouteLog, start: LogPosition) -> None:
         self._log, self._start = log, start
         self._goal: dict[str, int] | None = None
 

@@ -18,7 +18,7 @@ from routing.routes.kafka import RouteLog
 from routing.routes.log_stream import LogPart, LogStreamReader
 from routing.routes.past import PastPartition
 from routing.routes.views import batches_of, change_rows, subscription_rows
-from sluicemq.formats.moments import Moment
+from sluicemq.formats.positions import LogPosition
 
 
 @dataclass
@@ -29,7 +29,7 @@ class PastReader(DataSourceReader):
     topics: KafkaTopics
     schema: StructType | None
     """The schema of the view `subscriptions`; None for routes."""
-    as_of: Moment
+    as_of: LogPosition
     assumptions: Assumptions
     is_part_enough: bool
 
@@ -62,8 +62,8 @@ class ChangesReader(DataSourceReader):
     bootstrap: Kafka
     topics: KafkaTopics
     schema: StructType
-    start: Moment
-    end: Moment
+    start: LogPosition
+    end: LogPosition
 
     def partitions(self) -> list[InputPartition]:
         """One input partition per Kafka partition."""
@@ -79,7 +79,7 @@ class ChangesReader(DataSourceReader):
 class ChangesStreamReader(LogStreamReader):
     """Streams the subscription log."""
 
-    def __init__(self, bootstrap: Kafka, topics: KafkaTopics, schema: StructType, start: Moment) -> None:
+    def __init__(self, bootstrap: Kafka, topics: KafkaTopics, schema: StructType, start: LogPosition) -> None:
         super().__init__(RouteLog(bootstrap, topics.subscriptions), start)
         self._bootstrap, self._topics, self._schema = bootstrap, topics, schema
 

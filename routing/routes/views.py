@@ -13,7 +13,7 @@ from routing.routes.assumptions import NOWHERE
 from routing.routes.kafka import RouteLog
 from routing.routes.past import PastPartition
 from sluicemq.formats.errors import RecordError, TopicError
-from sluicemq.formats.moments import record_time
+from sluicemq.formats.positions import record_time
 from sluicemq.formats.topics import parse_share
 
 BATCH_ROWS = 8_192

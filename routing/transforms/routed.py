@@ -20,7 +20,7 @@ from sluicemq.formats.topics import MAX_TOPIC_BYTES, SHARE_PREFIX
 
 
 @dataclass(frozen=True)
-class Backlog:
+class ReroutedRange:
     """A range of `tbmq.msg.all` that is routed again for some Kafka topics only."""
 
     topics: Collection[str]
@@ -35,7 +35,7 @@ def address_records(
     quarantine: Collection[str] = (),
     has_rules: bool = False,
     kafka_topics: Collection[str] = (),
-    backlog: Backlog | None = None,
+    backlog: ReroutedRange | None = None,
 ) -> DataFrame:
     """Build the Kafka record for each target → topic, key, value, headers.
 

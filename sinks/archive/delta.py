@@ -19,9 +19,10 @@ from typing import Any
 
 from py4j.protocol import Py4JJavaError  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame, SparkSession
+from typing_extensions import override
 
 from sinks.archive.compaction import CompactionSettings
-from sinks.archive.destination import check_begins
+from sinks.archive.destination import Archive, check_begins
 from sinks.archive.folder import Folder
 from sinks.errors import DeltaMissingError, ForeignTableError
 from sluicemq.columns.archive import delta_positions, delta_table
@@ -39,7 +40,7 @@ _VACUUM_SECONDS = 86_400.0
 """Only daily, since VACUUM lists the whole directory."""
 
 
-class DeltaArchive:
+class DeltaArchive(Archive):
     """Implements `sinks.archive.destination.Archive`."""
 
     def __init__(self, spark: SparkSession, location: str, compaction: CompactionSettings) -> None:
@@ -73,8 +74,8 @@ class DeltaArchive:
             raise ForeignTableError(self._location)
         return positions
 
+    @override
     def append(self, records: DataFrame, begins: Mapping[int, int], ends: Mapping[int, int]) -> None:
-        """See the protocol."""
         check_begins(self.positions(), begins)
         (
             records.write.format(ArchiveFormat.DELTA)

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import logging
 import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Protocol
 
 from pyspark.sql import DataFrame
+from typing_extensions import override
 
-from sinks.archive.offsets import batch_ends
 from sinks.archive.records import archived_records
 from sinks.batches import last_cause
+from sinks.destination import Destination
 from sinks.errors import BatchFailedError, PositionLostError, SinkError, SinkStoppedError
 from sinks.outcomes import Counters
 from sinks.progress import Progress
@@ -40,7 +43,7 @@ class Archive(Protocol):
         ...
 
 
-class ArchiveDestination:
+class ArchiveDestination(Destination):
     """Implements `sinks.destination.Destination`."""
 
     remedy = "use a separate archive directory for each Kafka cluster"
@@ -50,15 +53,15 @@ class ArchiveDestination:
         self._archive = archive
         self._topic = topic
 
+    @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """See the protocol."""
         found = self._archive.positions()
         return {partition: found.get(partition) for partition in {*partitions, *found}}
 
+    @override
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> ArchiveWriter:
-        """See the protocol."""
         return ArchiveWriter(self._archive, self._topic, dict(positions), progress, stopping)
 
     def problem(self) -> None:
@@ -74,8 +77,9 @@ class ArchiveDestination:
             if compacted:
                 _log.info("Compacted %d files", compacted)
 
+    @override
     def close(self) -> None:
-        """See the protocol."""
+        pass
 
 
 @dataclass
@@ -128,3 +132,26 @@ def check_begins(stored: Mapping[int, int], begins: Mapping[int, int]) -> None:
     """
     if dict(stored) != dict(begins):
         raise PositionLostError(f"the archive is at offsets {dict(stored)}, expected {dict(begins)}")
+
+
+def batch_ends(checkpoint: str, batch_id: int, topic: str) -> dict[int, int]:
+    """A batch's exclusive end offset in each partition.
+
+    The rows cannot provide it: a batch may be empty or end with probes, which are not archived.
+
+    Args:
+        checkpoint: The query's local checkpoint directory.
+        batch_id: The id passed to `foreachBatch`.
+        topic: The Kafka topic.
+
+    Raises:
+        BatchFailedError: The offset log entry is missing or malformed.
+    """
+    try:
+        # A version, then the query's metadata, then a line for each source: there is one.
+        source = (Path(checkpoint) / "offsets" / str(batch_id)).read_text().splitlines()[2]
+        return {int(partition): end for partition, end in json.loads(source)[topic].items()}
+    except (OSError, IndexError, KeyError, ValueError) as error:
+        raise BatchFailedError(
+            f"cannot read the offsets of batch {batch_id} from Spark's checkpoint: {error}"
+        ) from None

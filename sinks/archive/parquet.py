@@ -12,16 +12,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pyspark.sql import DataFrame, SparkSession
+from typing_extensions import override
 
 from sinks.archive.commits import Commits
 from sinks.archive.compaction import CompactionSettings, compact_hours
-from sinks.archive.destination import check_begins
+from sinks.archive.destination import Archive, check_begins
 from sinks.archive.folder import AlreadyExistsError, Folder
 from sinks.archive.staging import move_staged, write_staged
 from sinks.errors import PositionLostError
 
 
-class ParquetArchive:
+class ParquetArchive(Archive):
     """Implements `sinks.archive.destination.Archive`."""
 
     def __init__(self, spark: SparkSession, location: str, compaction: CompactionSettings) -> None:
@@ -32,12 +33,12 @@ class ParquetArchive:
         self._compaction = compaction
         self._deleted: set[str] = set()
 
+    @override
     def positions(self) -> dict[int, int]:
-        """See the protocol."""
         return dict(self._commits.latest().positions)
 
+    @override
     def append(self, records: DataFrame, begins: Mapping[int, int], ends: Mapping[int, int]) -> None:
-        """See the protocol."""
         base = self._commits.latest()
         check_begins(base.positions, begins)
         staged = write_staged(records, self._folder)

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
+from typing_extensions import override
 
 from contracts import historical_record
 from contracts.historical_record import HistoricalRecord
+from sinks.appending import RowFormat
 from sluicemq.formats.errors import RecordError
 from stores.historical import StatisticsStore
 
@@ -22,18 +24,18 @@ def historical_columns(records: DataFrame) -> DataFrame:
 
 
 @dataclass(frozen=True)
-class HistoricalFormat:
-    """See `sinks.appending.RowFormat`."""
+class HistoricalFormat(RowFormat):
+    """Writes gateway reports to the statistics store."""
 
     url: str
     """The database URL; may contain a password."""
 
+    @override
     def open(self) -> StatisticsStore:
-        """See the protocol."""
         return StatisticsStore(self.url)
 
+    @override
     def read(self, rows: pa.RecordBatch) -> Iterator[tuple[int, HistoricalRecord | None]]:
-        """See the protocol."""
         columns = [rows.column(name).to_pylist() for name in ("offset", "key", "value")]
         for offset, key, value in zip(*columns, strict=True):
             try:
@@ -41,6 +43,6 @@ class HistoricalFormat:
             except RecordError:
                 yield offset, None
 
+    @override
     def size(self, row: HistoricalRecord) -> int:
-        """See the protocol."""
         return _BYTES_A_COUNTER * len(row.counters)

@@ -7,44 +7,29 @@ prints `SINK STARTED` once the query runs, and stops gracefully on SIGTERM. Offs
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
 
 from contracts.state_record import MESSAGE_SINK
 from sinks.messages.rows import MessageFormat, message_columns
-from sinks.row_destination import RowSink, parse_row_sink
-from sinks.running import run_sink
+from sinks.row_destination import RowJob
 
 URL_VARIABLE = "SLUICEMQ_MESSAGE_STORE"
 DEFAULT_INTERVAL_MS = 5_000
 """Each batch costs Spark half a second of CPU, however small it is."""
 DEFAULT_KEEP_DAYS = 30
 
-
-def parse_arguments(arguments: Sequence[str] | None = None) -> RowSink:
-    """Parse the command line."""
-    given = parse_row_sink(
-        "sinks.messages.job", "Store acknowledged QoS 1 and 2 messages in SQL.",
-        "messages", URL_VARIABLE, DEFAULT_INTERVAL_MS, DEFAULT_KEEP_DAYS, arguments,
-    )  # fmt: skip
-    return RowSink(
-        MESSAGE_SINK,
-        given.kafka,
-        given.topics.publishes,
-        MessageFormat(given.database),
-        message_columns,
-        given.keep_days,
-        given.trigger,
-        given.interval_ms,
-        given.telemetry,
-        given.topics,
-    )
-
-
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the sink; returns its exit status."""
-    sink = parse_arguments(arguments)
-    return run_sink(sink.sink(), sink.telemetry)
-
+_JOB = RowJob(
+    name=MESSAGE_SINK,
+    program="sinks.messages.job",
+    description="Store acknowledged QoS 1 and 2 messages in SQL.",
+    table="messages",
+    variable=URL_VARIABLE,
+    topic=lambda topics: topics.publishes,
+    format=MessageFormat,
+    columns=message_columns,
+    interval_ms=DEFAULT_INTERVAL_MS,
+    keep_days=DEFAULT_KEEP_DAYS,
+)
+parse_arguments, main = _JOB.parse_arguments, _JOB.main
 
 if __name__ == "__main__":
     sys.exit(main())

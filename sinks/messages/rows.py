@@ -8,8 +8,10 @@ from dataclasses import dataclass
 import pyarrow as pa  # type: ignore[import-untyped]
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F  # noqa: N812 - conventional alias
+from typing_extensions import override
 
 from contracts import publish_record
+from sinks.appending import RowFormat
 from sinks.partition_rows import header_lists
 from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError, TopicError
@@ -35,18 +37,18 @@ def message_columns(records: DataFrame) -> DataFrame:
 
 
 @dataclass(frozen=True)
-class MessageFormat:
-    """See `sinks.appending.RowFormat`."""
+class MessageFormat(RowFormat):
+    """Writes messages to the message store."""
 
     url: str
     """The database URL; may contain a password."""
 
+    @override
     def open(self) -> MessageStore:
-        """See the protocol."""
         return MessageStore(self.url)
 
+    @override
     def read(self, rows: pa.RecordBatch) -> Iterator[tuple[int, ArrivedMessage | None]]:
-        """See the protocol."""
         rows = rows.filter(rows.column("is_wanted"))
         columns = [rows.column(name).to_pylist() for name in ("offset", "at_ms", "key", "value")]
         for offset, at_ms, key, value, headers in zip(*columns, header_lists(rows), strict=True):
@@ -69,6 +71,6 @@ class MessageFormat:
                 ),
             )
 
+    @override
     def size(self, row: ArrivedMessage) -> int:
-        """See the protocol."""
         return len(row.payload) + sum(len(name) + len(value or b"") for name, value in row.headers)

@@ -10,11 +10,13 @@ from collections.abc import Generator, Iterable, Mapping
 from typing import Any
 
 from pyspark.sql import DataFrame
+from typing_extensions import override
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka, KafkaException
 from kafkaio.offsets import Offsets
 from sinks.batches import BatchWriter, Work, run_in_driver, run_on_workers
+from sinks.destination import Destination
 from sinks.log import REBUILD_REMEDY
 from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.read_ahead import ReadAhead
@@ -29,7 +31,7 @@ _RECORDS_IN_DRIVER = 8
 _log = logging.getLogger(__name__)
 
 
-class PersistedDestination:
+class PersistedDestination(Destination):
     """Implements `sinks.destination.Destination`."""
 
     remedy = REBUILD_REMEDY
@@ -49,14 +51,14 @@ class PersistedDestination:
         self._topics = topics or KafkaTopics(settings.prefix)
         self._offsets = None if kafka is None else Offsets(kafka, committed=False)
 
+    @override
     def positions(self, partitions: Iterable[int]) -> dict[int, int | None]:
-        """See the protocol."""
         return read_positions(self._store, partitions)
 
+    @override
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> BatchWriter:
-        """See the protocol."""
         known = dict(positions)
         writer = BatchWriter(lambda: self._store.partition_position(0), self._work, known, progress, stopping)
         if self._kafka is not None:
@@ -65,16 +67,16 @@ class PersistedDestination:
             writer.run = functools.partial(self._run, offsets, known)
         return writer
 
+    @override
     def problem(self) -> str | None:
-        """See the protocol."""
         return self._marks_beyond_source() or self._store.misconfiguration()
 
     def tidy(self) -> None:
         """Delete messages past their time to live."""
         _log.info("Deleted %d expired messages", self._store.drop_expired())
 
+    @override
     def close(self) -> None:
-        """See the protocol."""
         self._store.close()
 
     def _marks_beyond_source(self) -> str | None:

@@ -1,7 +1,7 @@
 """Drains a full store, whose acknowledgements are later in the log than the batch it rejects.
 
 The driver reads ahead. What is acknowledged or cleared there is deleted from the store at once, and left out of the
-refused batch, so only messages that are still queued need memory. Positions move in log order as always.
+rejected batch, so only messages that are still queued need memory. Positions move in log order as always.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 
 class ReadAhead:
-    """Serves one refused batch, and reads each later record once."""
+    """Serves one rejected batch, and reads each later record once."""
 
     def __init__(self, kafka: Kafka, topic: str, store: Store, stopping: threading.Event) -> None:
         self._topic = topic
@@ -52,16 +52,16 @@ class ReadAhead:
 
     def _apply(self, partition: int, position: int, events: Iterable[Event]) -> None:
         stored: dict[str, ClientChanges] = defaultdict(ClientChanges)
-        refused = self.finished.setdefault(partition, defaultdict(ClientChanges))
+        rejected = self.finished.setdefault(partition, defaultdict(ClientChanges))
         for event in events:
             if event.kind is EventKind.CLEARED:
-                stored[event.client_id].cleared = refused[event.client_id].cleared = event.offset
+                stored[event.client_id].cleared = rejected[event.client_id].cleared = event.offset
             elif event.kind is EventKind.ACKED:
                 for offset in event.offsets:
                     if offset < position:
                         stored[event.client_id].deleted.add(offset)
                     elif offset < min(event.offset, position + OFFSETS_PER_BATCH):  # bounds the memory
-                        refused[event.client_id].deleted.add(offset)
+                        rejected[event.client_id].deleted.add(offset)
         self._store.release(partition, stored)
 
 

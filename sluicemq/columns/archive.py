@@ -22,7 +22,7 @@ from sluicemq.formats.archive import (
     ArchiveFormat,
 )
 from sluicemq.formats.errors import ArchiveError
-from sluicemq.formats.moments import Moment, record_time
+from sluicemq.formats.positions import LogPosition, record_time
 
 _RECENT = 20
 """Delta commits to search for offsets before the full history; enough unless others change the table often."""
@@ -35,7 +35,7 @@ class Archive:
         self._spark = spark
         self._path = path.rstrip("/")
 
-    def records(self, start: Moment, end: Moment) -> DataFrame:
+    def records(self, start: LogPosition, end: LogPosition) -> DataFrame:
         """The records between two positions: Kafka's columns, and the partition columns `date` and `hour`.
 
         Raises:
@@ -131,7 +131,7 @@ def _by_partition(offsets: Mapping[str, int]) -> dict[int, int]:
     return {int(partition): offset for partition, offset in offsets.items()}
 
 
-def _in_hours(start: Moment, end: Moment) -> Column:
+def _in_hours(start: LogPosition, end: LogPosition) -> Column:
     """A condition on the partition columns alone, so that Spark skips the other hours' files."""
     date, hour = F.col("date").cast("date"), F.col("hour").cast("int")
     found = F.lit(True)

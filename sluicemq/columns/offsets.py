@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from pyspark.sql import Column
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from sluicemq.formats.moments import LATEST, Moment
+from sluicemq.formats.positions import LATEST, LogPosition
 
 
-def before(moment: Moment) -> Column:
+def before(position: LogPosition) -> Column:
     """Whether a record (partition, offset, timestamp) precedes a position; false for an unlisted partition."""
-    if moment.offsets is not None:
-        return before_offsets(dict(moment.offsets))
-    if moment.at_ms is not None:
-        return F.col("timestamp") < F.timestamp_millis(F.lit(moment.at_ms))
-    return F.lit(moment.end == LATEST)
+    if position.offsets is not None:
+        return before_offsets(dict(position.offsets))
+    if position.at_ms is not None:
+        return F.col("timestamp") < F.timestamp_millis(F.lit(position.at_ms))
+    return F.lit(position.end == LATEST)
 
 
 def before_offsets(ends: Mapping[int, int]) -> Column:

@@ -2,7 +2,7 @@
 
 ContractError (a ValueError)
 ├── TopicError    a topic, filter or share name breaks the grammar
-├── MomentError   a log position is malformed or out of range
+├── PositionError   a log position is malformed or out of range
 ├── ArchiveError  an archive cannot be read as asked
 └── RecordError   a Kafka record is not of the documented form
 """
@@ -16,7 +16,7 @@ class TopicError(ContractError):
     """A topic name or filter breaks the grammar of MQTT 5.0, section 4.7."""
 
 
-class MomentError(ContractError):
+class PositionError(ContractError):
     """A log position is malformed or out of range."""
 
 

@@ -11,19 +11,19 @@ from pyspark.sql import DataFrame, SparkSession
 from sluicemq.columns.archive import Archive
 from sluicemq.columns.offsets import before
 from sluicemq.formats.archive import RAW_COLUMNS
-from sluicemq.formats.errors import ArchiveError, MomentError
+from sluicemq.formats.errors import ArchiveError, PositionError
 from sluicemq.formats.message_topics import MessageTopics
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.kafka.source import source_options, stream_options
 from sluicemq.spark import server
 from sluicemq.spark.cluster import Cluster, has_kafka, load_cluster
 from sluicemq.spark.sessions import require_connector
 
-_EARLIEST, _LATEST = Moment(EARLIEST), Moment(LATEST)
+_EARLIEST, _LATEST = LogPosition(EARLIEST), LogPosition(LATEST)
 
 
-def read_log(spark: SparkSession, start: Moment, end: Moment, cluster: Cluster) -> DataFrame:
+def read_log(spark: SparkSession, start: LogPosition, end: LogPosition, cluster: Cluster) -> DataFrame:
     """A batch from Kafka."""
     kafka, topics, (start, end) = _open(spark, cluster, start, end)
     _check_order(start, end)
@@ -32,18 +32,22 @@ def read_log(spark: SparkSession, start: Moment, end: Moment, cluster: Cluster) 
     return _batch(spark, kafka, topics, start, end)
 
 
-def stream_log(spark: SparkSession, start: Moment, options: Mapping[str, str], cluster: Cluster) -> DataFrame:
+def stream_log(
+    spark: SparkSession, start: LogPosition, options: Mapping[str, str], cluster: Cluster
+) -> DataFrame:
     """A stream from Kafka. `options` override ours."""
     kafka, topics, (start,) = _open(spark, cluster, start)
     if start == _LATEST:  # for Spark that is the query's start, which would miss what is published until then
-        start = Moment(at_ms=int(time.time() * 1000))
+        start = LogPosition(at_ms=int(time.time() * 1000))
     ours = stream_options(kafka, topics, True, None) | {"failOnDataLoss": "true"}
     if not {"startingoffsets", "startingoffsetsbytimestamp"} & set(map(str.lower, options)):
         ours |= _position("starting", start, topics)
     return spark.readStream.format("kafka").options(**ours).options(**options).load()
 
 
-def read_history(spark: SparkSession, path: str, start: Moment, end: Moment, cluster: Cluster) -> DataFrame:
+def read_history(
+    spark: SparkSession, path: str, start: LogPosition, end: LogPosition, cluster: Cluster
+) -> DataFrame:
     """A batch from an archive and, if a cluster is given, from the offsets in Kafka where the archive ends.
 
     Raises:
@@ -51,7 +55,7 @@ def read_history(spark: SparkSession, path: str, start: Moment, end: Moment, clu
     """
     _check_order(start, end)
     archive = Archive(spark, path)
-    joint = Moment(offsets=tuple(archive.positions().items()))
+    joint = LogPosition(offsets=tuple(archive.positions().items()))
     # The sink may commit more at any time, and a Delta table would show that at each action.
     archived = archive.records(start, end).where(before(joint)).select(*RAW_COLUMNS)
     if not has_kafka(cluster):
@@ -69,20 +73,24 @@ def read_history(spark: SparkSession, path: str, start: Moment, end: Moment, clu
 
 
 def _open(
-    spark: SparkSession, cluster: Cluster, *moments: Moment
-) -> tuple[KafkaConnection, MessageTopics, list[Moment]]:
+    spark: SparkSession, cluster: Cluster, *positions: LogPosition
+) -> tuple[KafkaConnection, MessageTopics, list[LogPosition]]:
     """The cluster, and the positions as offsets if this process can ask Kafka for them."""
     require_connector(spark)
     kafka, topics = load_cluster(cluster)
-    return kafka, topics, server.resolve(kafka, topics, moments) if server.serves(spark) else list(moments)
+    return (
+        kafka,
+        topics,
+        server.resolve(kafka, topics, positions) if server.serves(spark) else list(positions),
+    )
 
 
 def _batch(
     spark: SparkSession,
     kafka: KafkaConnection,
     topics: MessageTopics,
-    start: Moment,
-    end: Moment,
+    start: LogPosition,
+    end: LogPosition,
     must_be_whole: bool = False,
 ) -> DataFrame:
     options = source_options(kafka, topics) | {"failOnDataLoss": str(must_be_whole).lower()}
@@ -90,21 +98,21 @@ def _batch(
     return spark.read.format("kafka").options(**options).load()
 
 
-def _position(side: str, moment: Moment, topics: MessageTopics) -> dict[str, str]:
+def _position(side: str, position: LogPosition, topics: MessageTopics) -> dict[str, str]:
     """The connector's options for the `starting` or `ending` position."""
-    if moment.offsets is not None:
-        return {f"{side}Offsets": json.dumps({topics.publishes: dict(moment.offsets)})}
-    if moment.at_ms is not None:
+    if position.offsets is not None:
+        return {f"{side}Offsets": json.dumps({topics.publishes: dict(position.offsets)})}
+    if position.at_ms is not None:
         # Without the strategy, a partition with no record since then is an error.
-        return {f"{side}Timestamp": str(moment.at_ms), "startingOffsetsByTimestampStrategy": LATEST}
-    return {f"{side}Offsets": str(moment.end)}
+        return {f"{side}Timestamp": str(position.at_ms), "startingOffsetsByTimestampStrategy": LATEST}
+    return {f"{side}Offsets": str(position.end)}
 
 
-def _check_order(start: Moment, end: Moment) -> None:
+def _check_order(start: LogPosition, end: LogPosition) -> None:
     ends = dict(end.offsets or ())
     if (
         (start, end) == (_LATEST, _EARLIEST)
         or (start.at_ms is not None and end.at_ms is not None and start.at_ms > end.at_ms)
         or any(offset > ends.get(partition, offset) for partition, offset in start.offsets or ())
     ):
-        raise MomentError("start is after end: swap them")
+        raise PositionError("start is after end: swap them")

@@ -10,7 +10,7 @@ from typing import Unpack
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql.types import DataType
 
-from sluicemq.formats.moments import EARLIEST, LATEST, Moment, Position
+from sluicemq.formats.positions import EARLIEST, LATEST, LogPosition, PositionLike
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.log import read_history, read_log, stream_log
 from sluicemq.spark.selection import MAX_AHEAD, select_messages
@@ -24,8 +24,8 @@ def read(
     event_time: str | Column | None = None,
     time_zone: str | None = None,
     max_ahead: timedelta | None = MAX_AHEAD,
-    start: Position = EARLIEST,
-    end: Position = LATEST,
+    start: PositionLike = EARLIEST,
+    end: PositionLike = LATEST,
     archive: str | Path | None = None,
     **cluster: Unpack[Cluster],
 ) -> DataFrame:
@@ -48,7 +48,7 @@ def read(
     Raises:
         ValueError: An argument is invalid.
     """
-    first, last = Moment.parse(start), Moment.parse(end)
+    first, last = LogPosition.parse(start), LogPosition.parse(end)
     if archive is None:
         records = read_log(spark, first, last, cluster)
     else:
@@ -64,7 +64,7 @@ def read_stream(
     event_time: str | Column | None = None,
     time_zone: str | None = None,
     max_ahead: timedelta | None = MAX_AHEAD,
-    start: Position = LATEST,
+    start: PositionLike = LATEST,
     options: Mapping[str, str] | None = None,
     **cluster: Unpack[Cluster],
 ) -> DataFrame:
@@ -84,5 +84,5 @@ def read_stream(
     Raises:
         ValueError: An argument is invalid.
     """
-    records = stream_log(spark, Moment.parse(start), options or {}, cluster)
+    records = stream_log(spark, LogPosition.parse(start), options or {}, cluster)
     return select_messages(records, topic, schema, event_time, time_zone, max_ahead)

@@ -14,7 +14,7 @@ import pyspark
 from pyspark.sql import SparkSession
 
 from sluicemq.formats.message_topics import MessageTopics
-from sluicemq.formats.moments import Moment
+from sluicemq.formats.positions import LogPosition
 from sluicemq.kafka.connection import KafkaConnection
 from sluicemq.shadowing import check_not_shadowed
 
@@ -45,14 +45,16 @@ def serves(spark: SparkSession) -> bool:
     return is_classic(spark) and why_unavailable() is None
 
 
-def resolve(kafka: KafkaConnection, topics: MessageTopics, moments: Iterable[Moment]) -> list[Moment]:
+def resolve(
+    kafka: KafkaConnection, topics: MessageTopics, positions: Iterable[LogPosition]
+) -> list[LogPosition]:
     """Positions in the log as offsets, after checking that it may be read."""
     from kafkaio.preflight import check_access
     from routing.routes.kafka import RouteLog
 
     check_access(kafka, read=[topics.publishes])
     log = RouteLog(kafka, topics.publishes)
-    return [Moment(offsets=tuple(moment.resolve(log).items())) for moment in moments]
+    return [LogPosition(offsets=tuple(position.resolve(log).items())) for position in positions]
 
 
 def packet_limit(kafka: KafkaConnection, topics: MessageTopics) -> int:

@@ -12,21 +12,23 @@ from routing.connection_options import connection_options
 from routing.replay.replay import Replay
 from routing.routes.datasource import MqttRoutes
 from routing.sources import register_sources
-from sluicemq.formats.moments import Position, position_text
+from sluicemq.formats.positions import PositionLike, position_text
 from sluicemq.spark.cluster import Cluster, load_cluster
 from sluicemq.spark.sessions import require_connector
 
 __all__ = ["Replay", "register_sources", "replay", "routes", "subscriptions"]
 
 
-def routes(spark: SparkSession, *, as_of: Position | None = None, **cluster: Unpack[Cluster]) -> DataFrame:
+def routes(
+    spark: SparkSession, *, as_of: PositionLike | None = None, **cluster: Unpack[Cluster]
+) -> DataFrame:
     """The router's table: one row per filter and target. Each query reads the current one, unless `as_of` is given."""
     table = _load(spark, "routes", as_of, cluster)
     return table.where(table["kind"] != PROBE_KIND)
 
 
 def subscriptions(
-    spark: SparkSession, *, as_of: Position | None = None, **cluster: Unpack[Cluster]
+    spark: SparkSession, *, as_of: PositionLike | None = None, **cluster: Unpack[Cluster]
 ) -> DataFrame:
     """One row per subscription, now or `as_of` a position in the subscription log."""
     return _load(spark, "subscriptions", as_of, cluster)
@@ -39,7 +41,7 @@ def replay(spark: SparkSession, *, archive: str | None = None, **cluster: Unpack
     return Replay(spark, kafka, KafkaTopics(topics.prefix), archive)
 
 
-def _load(spark: SparkSession, view: str, as_of: Position | None, cluster: Cluster) -> DataFrame:
+def _load(spark: SparkSession, view: str, as_of: PositionLike | None, cluster: Cluster) -> DataFrame:
     kafka, topics = load_cluster(cluster)
     options = connection_options(kafka) | {"view": view, "topic_prefix": topics.prefix}
     if as_of is not None:

@@ -49,7 +49,7 @@ class LoopMonitor(Periodic):
         self._due_at = float("inf")
 
     def failure(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Whether the event loop has stopped running its callbacks."""
         overdue = self._clock() - self._due_at
         return (
             Failure("the event loop is blocked", time.time() - overdue) if overdue > BLOCKED_SECONDS else None

@@ -22,7 +22,7 @@ class Observed:
     """Call `open`, `watch`, `started` and `close`, in that order, in the node's event loop."""
 
     def __init__(self, node: str, role: str, address: Address | None) -> None:
-        """Args: `role` is as in `GatewayState`; without an `address` nothing is served."""
+        """`role` is as in `GatewayState`; without an `address` nothing is served."""
         self._node, self._address = node, address
         self.registry = process_registry(COORDINATOR if role == COORDINATOR else "gateway", node=node)
         self.live, self.ready = Health(), Health()

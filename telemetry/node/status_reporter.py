@@ -2,24 +2,76 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from pathlib import Path
+from resource import getpagesize
 from typing import Protocol
 
 from contracts import historical_record, state_record
 from contracts.historical_record import HistoricalRecord
 from contracts.link.port import InboundMessage, Log
-from contracts.state_record import EDGE, GatewayState
-from contracts.wall_clock import epoch_ms
-from telemetry.node.component_health import ComponentHealth
+from contracts.state_record import EDGE, FailingCheck, GatewayState, Rates, failing_checks
+from contracts.wall_clock import epoch_ms, machine_ms
+from telemetry.counters import Counters, dropped
+from telemetry.health import Check, Health
 from telemetry.node.event_loop import Periodic
 from telemetry.node.indicators import Indicators
 from telemetry.node.system_topics import SystemPublisher, values_of
-from telemetry.node.usage import RateMeter, resident_bytes
 from telemetry.version import installed_version
 
 _STALLED_SECONDS = 5.0  # reports are then skipped: the next one supersedes them
+_LASTING_MS = 20_000  # a shorter failure, such as a broker's failover, is left out of the state record
+_STATM = Path("/proc/self/statm")
+
+
+class RateMeter:
+    """A node's message rates and CPU, averaged over the time since the previous measurement."""
+
+    def __init__(self, counters: Counters) -> None:
+        self._counters = counters
+        self._at, self._totals = time.monotonic(), self._read()
+
+    def measure(self) -> tuple[Rates, float]:
+        """The message rates, and the CPU use in percent of one core."""
+        at, totals = time.monotonic(), self._read()
+        seconds = max(at - self._at, 1e-3)
+        *rates, cpu = (
+            round((now - before) / seconds, 1) for now, before in zip(totals, self._totals, strict=True)
+        )
+        self._at, self._totals = at, totals
+        return Rates(*rates), cpu
+
+    def _read(self) -> tuple[float, ...]:
+        counters = self._counters
+        return counters.publishes, counters.deliveries, dropped(counters.as_dict()), 100 * time.process_time()
+
+
+def resident_bytes() -> int | None:
+    """The process's resident memory; None outside Linux."""
+    try:
+        return int(_STATM.read_text().split()[1]) * getpagesize()
+    except (OSError, ValueError, IndexError):
+        return None
+
+
+class ComponentHealth:
+    """The failing checks of a node's components (I16). They run off the event loop, because some wait for Kafka."""
+
+    def __init__(self, checks: Mapping[str, Check]) -> None:
+        self._health = Health.of(checks)
+        self._failing: tuple[FailingCheck, ...] = ()
+
+    def failing(self) -> tuple[FailingCheck, ...]:
+        """The lasting failures as of the previous call. Does not block."""
+        threading.Thread(target=self._check, name="component-health", daemon=True).start()
+        return self._failing
+
+    def _check(self) -> None:
+        found = failing_checks(self._health.failing())
+        self._failing = tuple(check for check in found if machine_ms() - check.since_ms >= _LASTING_MS)
 
 
 class ReportSettings(Protocol):
@@ -48,7 +100,7 @@ class StatusReporter:
     def __init__(
         self,
         settings: ReportSettings,
-        boot: str,
+        incarnation: str,
         role: str,
         indicators: Indicators,
         *,
@@ -56,11 +108,17 @@ class StatusReporter:
         publish: Callable[[InboundMessage], None],
         stalled_for: Callable[[], float],
     ) -> None:
-        """Args: `append`, `publish` and `stalled_for` are as in `Link`."""
+        """`append`, `publish` and `stalled_for` are as in `Link`."""
         self._indicators, self._append, self._stalled_for = indicators, append, stalled_for
         self._started_at, now_ms = time.monotonic(), epoch_ms()
         self._identity = GatewayState(
-            settings.node, now_ms, settings.state_interval, boot, now_ms, installed_version(), role=role
+            settings.node,
+            now_ms,
+            settings.state_interval,
+            incarnation,
+            now_ms,
+            installed_version(),
+            role=role,
         )
         self._meter = RateMeter(indicators.counters)
         self._health = ComponentHealth(indicators.components)
@@ -74,11 +132,11 @@ class StatusReporter:
         for report in (self._values, self._history, self._status):
             report.start()
 
-    def rejoined(self, boot: str) -> None:
+    def rejoined(self, incarnation: str) -> None:
         """Report as another incarnation from now on."""
         # An edge that started offline has only now learnt the cluster's time.
         started_at_ms = epoch_ms() - round(1_000 * (time.monotonic() - self._started_at))
-        self._identity = replace(self._identity, boot=boot, started_at_ms=started_at_ms)
+        self._identity = replace(self._identity, boot=incarnation, started_at_ms=started_at_ms)
         if self._status.is_running:
             self._write_status()
 

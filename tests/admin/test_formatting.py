@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from admin.formatting import ago, counted, duration, listed, moment, rate, size
+from admin.formatting import ago, counted, duration, listed, rate, size, timestamp
 
 
 @pytest.mark.parametrize(
@@ -26,8 +26,8 @@ def test_durations(seconds: float, said: str) -> None:
 
 
 def test_absolute_and_relative_times() -> None:
-    assert moment(0) == "1970-01-01 00:00:00 UTC"
-    assert moment(None) == ""
+    assert timestamp(0) == "1970-01-01 00:00:00 UTC"
+    assert timestamp(None) == ""
     assert ago(1_000, 61_000) == "1 minute ago"
     assert ago(61_000, 1_000) == "in 1 minute"
     assert ago(1_000, 1_200) == "now"

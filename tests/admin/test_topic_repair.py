@@ -10,7 +10,7 @@ from admin.topic_audit import REPLICATION, TopicAudit, is_advisory
 from admin.topic_repair import obstacle, plan_replicas, repair_topics
 from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopics
 from contracts.topic_overrides import TopicOverrides
-from kafkaio.topic_admin import Broker, TopicState
+from kafkaio.admin.topic_admin import Broker, TopicState
 
 NAMES = KafkaTopics()
 

@@ -6,7 +6,7 @@ from confluent_kafka import Producer
 
 from bench.rollovers import RolloverWatch
 from contracts.kafka_topics import KafkaTopics
-from routing.router_log import RouterLog
+from routing.supervision.router_log import RouterLog
 
 
 def test_each_claim_is_a_rollover(mock_kafka):

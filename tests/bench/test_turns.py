@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from bench import turns
-from bench.load.recording import Moment
+from bench.load.recording import LogPosition
 from bench.turns import COUNTED, FIRST_AFTER, SETTLE, Look, Turns, looks
 
 
@@ -56,9 +56,9 @@ def test_the_observer_runs_every_second_turn(monkeypatch: pytest.MonkeyPatch) ->
     assert clock.now - 100.0 <= schedule.seconds
 
 
-def moments(rates: list[tuple[float, float]]) -> list[Moment]:
+def samples(rates: list[tuple[float, float]]) -> list[LogPosition]:
     """A recording from 0 on, of turns with so many messages a second and CPU for each."""
-    found: list[Moment] = [(0.0, 0, {"gw1": 0.0, "browser 1": 0.0, "browser 2": 0.0})]
+    found: list[LogPosition] = [(0.0, 0, {"gw1": 0.0, "browser 1": 0.0, "browser 2": 0.0})]
     for rate, cpu in rates:
         at, messages, used = found[-1]
         turn = SETTLE + COUNTED
@@ -75,7 +75,7 @@ def moments(rates: list[tuple[float, float]]) -> list[Moment]:
 
 
 def test_a_turn_is_compared_with_the_mean_of_those_around_it() -> None:
-    recorded = moments([(1_000, 1e-5), (900, 1.1e-5), (1_400, 1e-5), (1_200, 1e-5), (1_000, 1e-5)])
+    recorded = samples([(1_000, 1e-5), (900, 1.1e-5), (1_400, 1e-5), (1_200, 1e-5), (1_000, 1e-5)])
     begun_at = [number * (SETTLE + COUNTED) for number in range(5)]
     first, second = looks(begun_at, recorded)
     assert first.rate_alone == pytest.approx(1_200)
@@ -86,7 +86,7 @@ def test_a_turn_is_compared_with_the_mean_of_those_around_it() -> None:
 
 
 def test_turns_outside_the_recording_are_rejected() -> None:
-    recorded = moments([(1_000, 1e-5)] * 3)
+    recorded = samples([(1_000, 1e-5)] * 3)
     turn = SETTLE + COUNTED
     begun_at = [number * turn - turn for number in range(7)]
     (look,) = looks(begun_at[1:4], recorded)

@@ -18,7 +18,7 @@ from bench.secured_kafka import ADMIN
 from contracts.kafka_topics import KafkaTopics
 from edge.mqtt.packets import PubAck, Publish
 from kafkaio import KafkaConnection
-from kafkaio.acls import missing_topic_acls
+from kafkaio.admin.acls import missing_topic_acls
 from kafkaio.clients import new_admin, new_producer
 from kafkaio.preflight import check_access
 from kafkaio.role_topics import create_edge_topics

@@ -9,8 +9,8 @@ from confluent_kafka.admin import ConfigResource
 
 from bench.secured_kafka import BROKERS, secured_kafka
 from kafkaio import KafkaException, NewTopic, TopicPartition
+from kafkaio.admin.python_admin import new_python_admin
 from kafkaio.clients import new_admin, new_consumer, new_transactional_producer
-from kafkaio.python_admin import new_python_admin
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.timeout(600)]
 

@@ -16,7 +16,7 @@ from contracts.publish_record import PublishRecord, encode_headers
 from contracts.routed_record import decode_route
 from kafkaio.clients import new_admin, new_consumer, new_producer
 from routing.errors import RouteTableError
-from routing.router_log import RouterLog
+from routing.supervision.router_log import RouterLog
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 

@@ -11,10 +11,10 @@ from bench.certificates import write_certificates
 from bench.secured_kafka import ADMIN, USER
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
 from kafkaio import KafkaConnection
-from kafkaio.acls import required_acls
+from kafkaio.admin.acls import required_acls
+from kafkaio.admin.python_admin import new_python_admin
 from kafkaio.clients import new_admin
 from kafkaio.preflight import check_access
-from kafkaio.python_admin import new_python_admin
 from kafkaio.topics import create_topics
 from sluicemq.kafka.errors import KafkaAccessError
 from sluicemq.kafka.spark import spark_options

@@ -76,7 +76,7 @@ def test_authentication_in_the_file_overrides_the_database_and_an_empty_variable
         '[auth]\nproviders = ["http"]\n[auth.http]\nurl = "http://127.0.0.1:1"\nheaders = {X-Token = "hush"}'
     )
     sluicemq("gateway", "--config", toml(GATEWAY + text))
-    assert gateways[0].asks_who
+    assert gateways[0].checks_clients
     http = load_settings([], {"http": {"url": "http://127.0.0.1:2", "timeout": 1}}).http
     assert (http.url, http.timeout) == ("http://127.0.0.1:1", 1)
 
@@ -161,8 +161,8 @@ def test_a_coordinator_reads_a_gateways_file(sluicemq, gateways, toml):
 
 def test_a_stacks_edges_need_a_coordinator(sluicemq, tmp_path, monkeypatch):
     monkeypatch.setattr("admin.cli.up.signal", Mock())
-    refusal = sluicemq("up", "--data", tmp_path, "--gateways", 0, "--edges", 1, status=2).err
-    assert "Edges need a coordinator" in refusal
+    rejection = sluicemq("up", "--data", tmp_path, "--gateways", 0, "--edges", 1, status=2).err
+    assert "Edges need a coordinator" in rejection
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from contracts.application_shares import (
     MAX_TARGET,
     SOURCES,
     TARGET_PATTERN,
-    EntityMarks,
+    GroupDeduplication,
     consumer_group,
     filter_of,
     is_of_application_share,
@@ -86,17 +86,17 @@ def test_source_numbers_are_unique_and_in_their_range() -> None:
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 5))))
 def test_marks_agree_with_deduplication_for_one_filter(places: list[tuple[int, int]]) -> None:
-    marks, oracle = EntityMarks(), Repeats()
+    marks, oracle = GroupDeduplication(), Repeats()
     for place in places:
         assert marks.is_repeat(*place) is oracle.is_repeat(*place, "", "f")
-        marks = EntityMarks.from_text(marks.to_text())
+        marks = GroupDeduplication.from_text(marks.to_text())
     assert marks.copy() == marks
 
 
 @pytest.mark.parametrize("text", ["x", "1", "1:2:3", "1:x"])
 def test_malformed_marks_are_rejected(text: str) -> None:
     with pytest.raises(RecordError):
-        EntityMarks.from_text(text)
+        GroupDeduplication.from_text(text)
 
 
 def test_share_topic_name_and_settings() -> None:

@@ -26,7 +26,7 @@ from contracts import (
     shared_record,
     subscription_record,
 )
-from contracts.application_shares import EntityMarks
+from contracts.application_shares import GroupDeduplication
 from contracts.persisted_log import Repeats
 from contracts.routed_record import ROUTED_HEADERS
 from sluicemq import formats
@@ -44,7 +44,7 @@ DECODERS: dict[str, Callable[..., Any]] = {
     for module in MODULES
     for name, function in vars(module).items()
     if name.startswith("decode") and inspect.isfunction(function) and function.__module__ == module.__name__
-} | {"Repeats.from_json": Repeats.from_json, "EntityMarks.from_text": EntityMarks.from_text}
+} | {"Repeats.from_json": Repeats.from_json, "GroupDeduplication.from_text": GroupDeduplication.from_text}
 del DECODERS["text_files.decode_text"]  # it reads users' files, not records
 
 NAMES = sorted(

@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from contracts.persisted_log import (
-    Backlog,
     PartitionBatch,
     PartitionFold,
+    PendingBacklog,
     Position,
     Repeats,
     join_repeats,
@@ -51,7 +51,7 @@ def logs(draw: st.DrawFn) -> list[Record]:
     return records
 
 
-Backlogs = dict[str, Backlog[Message]]
+Backlogs = dict[str, PendingBacklog[Message]]
 
 
 class ModelStore:
@@ -59,7 +59,7 @@ class ModelStore:
 
     def __init__(self) -> None:
         self.position: Position | None = None
-        self.clients: Backlogs = {client_id: Backlog() for client_id in CLIENTS}
+        self.clients: Backlogs = {client_id: PendingBacklog() for client_id in CLIENTS}
 
     def write(self, batch: PartitionBatch) -> None:
         assert batch.expected == self.position
@@ -111,7 +111,7 @@ CUTS = st.lists(st.integers(0, 40), max_size=5)
 
 @given(logs(), CUTS)
 def test_folding_is_independent_of_batch_boundaries(log: list[Record], cuts: list[int]) -> None:
-    whole: Backlogs = {client_id: Backlog() for client_id in CLIENTS}
+    whole: Backlogs = {client_id: PendingBacklog() for client_id in CLIENTS}
     repeats = Repeats()
     read(log, repeats, whole)
     store = stored(log, cuts)
@@ -124,7 +124,7 @@ def test_folding_is_independent_of_batch_boundaries(log: list[Record], cuts: lis
 def test_the_store_and_the_rest_of_the_log_give_a_client_its_backlog(
     log: list[Record], cuts: list[int], reached: int, client_id: str
 ) -> None:
-    whole: Backlogs = {client_id: Backlog()}
+    whole: Backlogs = {client_id: PendingBacklog()}
     read(log, Repeats(), whole)
     store = stored(log[:reached], cuts)
     assert store.position is not None
@@ -132,7 +132,7 @@ def test_the_store_and_the_rest_of_the_log_give_a_client_its_backlog(
     own = {client_id: seen[client_id]} if client_id in seen else {}
     repeats = Repeats.from_json(join_repeats(marks, own))  # what a store's `backlog` gives
     found = store.clients[client_id]
-    backlogs: Backlogs = {client_id: Backlog(found.pending, found.received_offsets)}
+    backlogs: Backlogs = {client_id: PendingBacklog(found.pending, found.received_offsets)}
     read(log[reached:], repeats, backlogs)
     assert state(backlogs) == state(whole)
 

@@ -105,7 +105,7 @@ def test_publish_round_trips(record: PublishRecord) -> None:
      ("payload-format", b"2"), ("routes", b"{"), ("routes", b"[1]"), ("routes", b'[{"filter":"a"}]'),
      ("routes", b"3"), ("routes", b"[" * 100_000)],
 )  # fmt: skip
-def test_publish_refuses_a_bad_header(header: tuple[str, bytes]) -> None:
+def test_publish_rejects_a_bad_header(header: tuple[str, bytes]) -> None:
     with pytest.raises(RecordError, match=header[0]):
         publish_record.decode(b"t", b"", [header])
 
@@ -288,14 +288,14 @@ def test_an_applications_topic_takes_what_the_router_writes(given: str, found: s
 
 
 @pytest.mark.parametrize("node", ["", "a.b", "a/b", "-a", "x" * 101, "ä"])
-def test_refuses_a_node_id(node: str) -> None:
+def test_rejects_a_node_id(node: str) -> None:
     topics = KafkaTopics()
     for name in (topics.downlink, topics.share_downlink, topics.session_responses, topics.disconnects):
         with pytest.raises(ContractError, match="node id"):
             name(node)
 
 
-def test_refuses_a_prefix() -> None:
+def test_rejects_a_prefix() -> None:
     with pytest.raises(ContractError, match="prefix"):
         KafkaTopics("a b")
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from contracts import retained_view as view_module
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
-from contracts.retained_view import RetainedView, Verdict
+from contracts.retained_view import RetainedEffect, RetainedView
 
 
 def retained(
@@ -42,8 +42,8 @@ def test_the_highest_offset_wins_in_any_order(
     for record in shown:
         verdict = view.take(record, 0)
         before = highest.get(record.topic, -1)
-        expected = Verdict.NEW if record.offset > before else Verdict.STALE
-        assert verdict is (Verdict.KNOWN if record.offset == before else expected)
+        expected = RetainedEffect.NEW if record.offset > before else RetainedEffect.STALE
+        assert verdict is (RetainedEffect.KNOWN if record.offset == before else expected)
         highest[record.topic] = max(before, record.offset)
     for topic, offset in highest.items():
         winner = view.winner(topic)
@@ -55,8 +55,8 @@ def test_remembered_deletions_are_bounded() -> None:
     view = RetainedView()
     for number in range(view_module._DELETIONS + 1):
         view.take(retained(f"t/{number}", 5, b""), 0)
-    assert view.take(retained("t/1", 4), 0) is Verdict.STALE
-    assert view.take(retained("t/0", 4), 0) is Verdict.NEW  # forgotten: the oldest of them
+    assert view.take(retained("t/1", 4), 0) is RetainedEffect.STALE
+    assert view.take(retained("t/0", 4), 0) is RetainedEffect.NEW  # forgotten: the oldest of them
     assert view.winner("t/2") == retained("t/2", 5, b"")
 
 
@@ -65,7 +65,7 @@ def test_offsets_of_different_partitions_are_not_compared() -> None:
     view = RetainedView()
     view.take(retained("t", 100), 0)
     moved = RetainedRecord(PublishRecord("t", b"new"), 7, 3)
-    assert view.take(moved, 0) is Verdict.NEW
+    assert view.take(moved, 0) is RetainedEffect.NEW
     assert held(view, "t") == 3
 
 
@@ -78,7 +78,7 @@ def test_an_expired_message_is_removed_and_its_tombstone_is_known() -> None:
     [gone] = view.expire(21_000)
     assert (gone.topic, gone.offset, gone.is_deletion) == ("t", 1, True)
     assert held(view, "t") is None
-    assert view.take(gone, 21_000) is Verdict.KNOWN
+    assert view.take(gone, 21_000) is RetainedEffect.KNOWN
     assert view.next_expiry_ms() is None
     assert len(view) == 1
 
@@ -87,9 +87,9 @@ def test_another_gateways_tombstone_removes_an_unexpired_message() -> None:
     view = RetainedView()
     record = retained("t", 1, expiry=20)
     view.take(record, 0)
-    assert view.take(retained("t", 1, b""), 0) is Verdict.NEW
+    assert view.take(retained("t", 1, b""), 0) is RetainedEffect.NEW
     assert held(view, "t") is None
-    assert view.take(record, 0) is Verdict.KNOWN
+    assert view.take(record, 0) is RetainedEffect.KNOWN
 
 
 def test_a_newer_message_does_not_expire_with_the_one_before() -> None:

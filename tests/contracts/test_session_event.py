@@ -23,7 +23,7 @@ from contracts.session_event import (
     ExchangeReleased,
     Granted,
     InboundExchange,
-    Refused,
+    Rejected,
     SessionAnswer,
     SessionEvent,
     Subscribed,
@@ -70,7 +70,7 @@ ANSWERS: list[SessionAnswer] = [
     Granted("id", "c1", False, 0),
     Granted("id", "c1", True, 60, (Subscription("a"),), (InboundExchange(1, "confirmed", 2, 3),), True, True),
     Granted("id", "c1", True, 60, application=Progress(7, acked=(9, 10))),
-    Refused("c1", 0x8E),
+    Rejected("c1", 0x8E),
     ChangeWanted("id", "c1", "k1", (Subscription("a", 1, by_administrator=True),), ("b",)),
 ]
 

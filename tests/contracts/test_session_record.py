@@ -9,10 +9,10 @@ from contracts.session_event import NEVER, ConnectRequested, InboundExchange, Su
 from contracts.session_record import (
     CONNECTED,
     OFFLINE,
-    Kept,
-    KeptWill,
     Part,
+    SessionPart,
     SessionRecord,
+    StoredWill,
     WillPart,
     decode,
     decode_key,
@@ -77,11 +77,11 @@ def test_malformed_keys_are_rejected(key: bytes | None) -> None:
         (b"id\0a", Subscription("a", 1, subscription_id=5)),
         (b"id\0\0q2:3", InboundExchange(3, "confirmed", 1, 2)),
         (b"id\0\0app", Progress(7, acked=(9, 10), received=(8,))),
-        (b"id\0\0will:c1", KeptWill("c1", Will("t", b"gone"))),
-        (b"id\0\0will:c1", KeptWill("c1", Will("t", b"gone", (("qos", b"2"),), 60), 1_000, 7)),
+        (b"id\0\0will:c1", StoredWill("c1", Will("t", b"gone"))),
+        (b"id\0\0will:c1", StoredWill("c1", Will("t", b"gone", (("qos", b"2"),), 60), 1_000, 7)),
     ],
 )
-def test_a_record_round_trips(key: bytes, record: SessionRecord | Kept) -> None:
+def test_a_record_round_trips(key: bytes, record: SessionRecord | SessionPart) -> None:
     assert decode(key, encode(record), headers_of(record)) == record
 
 

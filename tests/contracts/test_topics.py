@@ -40,7 +40,7 @@ def test_accepts_a_topic(topic: str) -> None:
 
 @pytest.mark.mqtt(v3="4.7.1-1 4.7.3-1 4.7.3-2 4.7.3-3", v5="4.7.0-1 4.7.3-1 4.7.3-2 4.7.3-3")
 @pytest.mark.parametrize("topic", ["", "a\0b", "a/+", "#", "a+", "x" * 65_536, "€" * 21_846])
-def test_refuses_a_topic(topic: str) -> None:
+def test_rejects_a_topic(topic: str) -> None:
     with pytest.raises(TopicError):
         validate_topic(topic)
 
@@ -73,7 +73,7 @@ def test_accepts_a_filter(filter: str) -> None:
     ["", "a#", "#/a", "a/#/b", "a+/b", "+a", "##", "a/b#", "a\0", "$share/", "$share/g", "$share/g/", "$share//a",
      "$share/g+/a", "$share/g#/a", "$share/g/a#", "$queue/", "$queue/a#", "$queue/" + "x" * 65_522],
 )  # fmt: skip
-def test_refuses_a_filter(filter: str) -> None:
+def test_rejects_a_filter(filter: str) -> None:
     with pytest.raises(TopicError):
         validate_filter(filter)
 

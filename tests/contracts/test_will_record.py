@@ -9,7 +9,7 @@ import pytest
 from contracts import publish_record
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.session_event import ConnectRequested, encode, headers_of
-from contracts.session_record import KeptWill
+from contracts.session_record import StoredWill
 from contracts.session_record import encode as encode_record
 from contracts.will_record import Will, decode
 from contracts.will_record import encode as encode_will
@@ -41,7 +41,7 @@ def test_a_will_is_not_part_of_the_json() -> None:
     connect = ConnectRequested("gw1", "b1", "c1", True, 0, 5, "DEVICE", 7)
     assert encode(replace(connect, will=WILL)) == encode(connect)
     assert headers_of(connect) == []
-    assert encode_record(KeptWill("c1", WILL, 9)) == b'{"connection":"c1","due_at_ms":9}'
+    assert encode_record(StoredWill("c1", WILL, 9)) == b'{"connection":"c1","due_at_ms":9}'
 
 
 def test_a_will_is_published_unchanged_and_its_expiry_starts_then() -> None:

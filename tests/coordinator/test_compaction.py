@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from contracts import retained_record
 from contracts.publish_record import PublishRecord
-from contracts.retained_view import RetainedView, Verdict
+from contracts.retained_view import RetainedEffect, RetainedView
 from coordinator.retained.compaction import compact_retained
 from coordinator.subscriptions.state import compact_subscriptions
 from kafkaio import Message
@@ -16,7 +16,7 @@ def retained_state(records):
     view, is_stale = RetainedView(), {}
     for message in records:
         record = retained_record.decode(message.key(), message.value(), message.headers())
-        is_stale[record.topic] = view.take(record, 0) is Verdict.STALE
+        is_stale[record.topic] = view.take(record, 0) is RetainedEffect.STALE
     return {topic: (view.winner(topic), stale) for topic, stale in is_stale.items()}
 
 

@@ -8,9 +8,9 @@ import pytest
 
 from identity.answers import ClientType, Rules
 from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
-from identity.credentials_file import import_credentials, read_credentials
-from identity.credentials_import import CredentialsImport
 from identity.errors import EntryExistsError, InvalidError
+from identity.imports.credentials_file import import_credentials, read_credentials
+from identity.imports.credentials_import import CredentialsImport
 from identity.passwords import is_password
 from identity.stored_credentials import StoredCredentials
 

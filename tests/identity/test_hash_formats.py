@@ -2,9 +2,9 @@
 
 import pytest
 
-from identity.credentials_file import import_credentials
 from identity.errors import InvalidError
 from identity.hash_formats import looks_like_hash
+from identity.imports.credentials_file import import_credentials
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
 

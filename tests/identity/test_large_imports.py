@@ -8,13 +8,13 @@ import pytest
 
 from identity.answers import Rules
 from identity.blocked import BlockedClients
-from identity.blocked_file import import_blocks
 from identity.credentials import X509Credentials
-from identity.credentials_file import import_credentials
-from identity.credentials_import import CredentialsImport, Hashing
 from identity.database import BATCH_ROWS
-from identity.disk_collections import DiskDict, DiskList
 from identity.errors import DatabaseUnavailableError, EntryExistsError, InvalidError
+from identity.imports.blocked_file import import_blocks
+from identity.imports.credentials_file import import_credentials
+from identity.imports.credentials_import import CredentialsImport, Hashing
+from identity.imports.disk_collections import DiskDict, DiskList
 from identity.stored_credentials import StoredCredentials
 
 NAMES = [f"{'aBé'[number % 3]}-{number}" for number in range(2 * BATCH_ROWS + 1)]
@@ -84,7 +84,7 @@ def test_passwords_are_hashed_on_all_cores(database, monkeypatch):
         return f"hash of {password.decode()}"
 
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(cores)), raising=False)
-    monkeypatch.setattr("identity.credentials_import.hash_password", hash_password)
+    monkeypatch.setattr("identity.imports.credentials_import.hash_password", hash_password)
     repository = StoredCredentials(database)
     lines = ["name,username,password\n", *(f"{name},{name},{name}\n" for name in NAMES[:360])]
     import_credentials(repository, lines, hashing=Hashing.on_all_cores(lambda *now: progress.append(now)))

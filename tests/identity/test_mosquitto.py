@@ -17,7 +17,7 @@ from identity.answers import Failure, Success
 from identity.basic import BasicProvider
 from identity.credentials import ANONYMOUS, ScramCredentials, X509Credentials
 from identity.errors import EntryExistsError, InvalidError
-from identity.mosquitto.migration import import_mosquitto
+from identity.imports.mosquitto.migration import import_mosquitto
 from identity.passwords import scram_verifiers
 from identity.rules import Permissions
 from identity.stored_credentials import StoredCredentials

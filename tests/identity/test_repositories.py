@@ -20,7 +20,7 @@ from identity.credentials import (
 from identity.database import Database, Group
 from identity.errors import EntryExistsError, EntryNotFoundError, InvalidError, LastAdministratorError
 from identity.logins import Login, Logins
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.shared_subscriptions import SharedSubscription, SharedSubscriptions
 from identity.stored_credentials import StoredCredentials
 from identity.unauthorized import LONGEST, Unauthorized, UnauthorizedClients
@@ -232,21 +232,21 @@ class TestUsers:
         with pytest.raises(EntryNotFoundError):
             users.remove("bob")
         with pytest.raises(EntryNotFoundError):
-            users.set_role("bob", Role.VIEWER)
+            users.set_role("bob", UserRole.VIEWER)
 
     def test_the_last_administrator_is_protected(self, both: Database) -> None:
         users = Users(both)
         with pytest.raises(LastAdministratorError):
-            users.add("eve", "password-1", Role.VIEWER)
+            users.add("eve", "password-1", UserRole.VIEWER)
         users.add("ann", "password-1")
-        users.add("bob", "password-1", Role.OPERATOR)
+        users.add("bob", "password-1", UserRole.OPERATOR)
         with pytest.raises(LastAdministratorError):
             users.remove("ann")
         with pytest.raises(LastAdministratorError):
-            users.set_role("ann", Role.OPERATOR)
-        users.set_role("bob", Role.ADMINISTRATOR)
+            users.set_role("ann", UserRole.OPERATOR)
+        users.set_role("bob", UserRole.ADMINISTRATOR)
         users.remove("ann")
-        assert [(user.name, user.role) for user in users.list()] == [("bob", Role.ADMINISTRATOR)]
+        assert [(user.name, user.role) for user in users.list()] == [("bob", UserRole.ADMINISTRATOR)]
 
 
 class TestLogins:
@@ -256,7 +256,7 @@ class TestLogins:
         token, other = logins.open("ann", 60), logins.open("ann", 60)
         login = logins.find(token)
         assert login == Login(
-            "ann", Role.ADMINISTRATOR, None, int(clock.now * 1000), int(clock.now * 1000) + 60_000
+            "ann", UserRole.ADMINISTRATOR, None, int(clock.now * 1000), int(clock.now * 1000) + 60_000
         )
         assert logins.list_tokens() == []
         logins.close(token)
@@ -272,11 +272,11 @@ class TestLogins:
     def test_logins_follow_user_changes_and_removal(self, both: Database) -> None:
         users, logins = Users(both), Logins(both)
         users.add("ann", "password-1")
-        users.add("bob", "password-1", Role.OPERATOR)
+        users.add("bob", "password-1", UserRole.OPERATOR)
         token = logins.open("bob", 60)
-        users.set_role("bob", Role.VIEWER)
+        users.set_role("bob", UserRole.VIEWER)
         assert (found := logins.find(token)) is not None
-        assert found.role is Role.VIEWER
+        assert found.role is UserRole.VIEWER
         users.set_password("bob", "password-2")
         assert logins.find(token) is None
         token = logins.open("bob", 60, "script")

@@ -7,14 +7,14 @@ from sqlalchemy import update
 
 from identity.answers import NO_RULES, Rules
 from identity.credentials import X509Credentials
-from identity.credentials_export import export_credentials
-from identity.credentials_file import import_credentials
 from identity.database import Group
 from identity.errors import InvalidError
+from identity.imports.credentials_export import export_credentials
+from identity.imports.credentials_file import import_credentials
+from identity.imports.rules_file import import_rules
 from identity.models import CredentialsRow
 from identity.providers.statements import stated_rules
 from identity.rules import Action, Permissions, syntax_warnings, with_pattern
-from identity.rules_file import import_rules
 from identity.settings import settings_of
 from identity.stored_credentials import StoredCredentials
 from identity.stored_providers import StoredProviders

@@ -2,7 +2,7 @@
 
 import pytest
 
-from identity.spreadsheet_cells import escape_cell, unescape_cell
+from identity.imports.spreadsheet_cells import escape_cell, unescape_cell
 
 
 @pytest.mark.parametrize(

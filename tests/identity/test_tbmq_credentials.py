@@ -9,7 +9,7 @@ import psycopg
 
 from identity.answers import Rules, Success
 from identity.basic import BasicProvider
-from identity.credentials_file import import_credentials
+from identity.imports.credentials_file import import_credentials
 from identity.stored_credentials import StoredCredentials
 from tests.stores.servers import running
 

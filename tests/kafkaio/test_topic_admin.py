@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 from kafka import TopicPartition, errors
 
-from kafkaio import topic_admin
+from kafkaio.admin import topic_admin
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 
 

@@ -17,7 +17,7 @@ from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
 from identity.database import open_database
-from identity.roles import Role
+from identity.roles import UserRole
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores import open_store
 from tests.live.conftest import Connecting
@@ -67,8 +67,8 @@ def operator(stack: Stack, tmp_path: Path) -> Iterator[Operator]:
     assert store is not None
     cluster = open_clients(stack.kafka, DEFAULT_PREFIX, lambda: open_store(store))
     services = Services(database, clients=cluster)
-    services.users.add("ann", "a-long-password", Role.ADMINISTRATOR)
-    services.users.add("op", "a-long-password", Role.OPERATOR)
+    services.users.add("ann", "a-long-password", UserRole.ADMINISTRATOR)
+    services.users.add("op", "a-long-password", UserRole.OPERATOR)
     token = services.logins.open("op", 3_600, "test")
     with TestClient(
         create_app(services), base_url=f"http://test{PREFIX}", headers={"Authorization": f"Bearer {token}"}

@@ -14,7 +14,7 @@ from admin.cluster.cluster import ClusterSettings, ObservedCluster
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from identity.database import open_database
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.live.conftest import Connecting
 from tests.live.peers import eventually
 
@@ -30,7 +30,7 @@ def program(stack: Stack, tmp_path: Path) -> Iterator[TestClient]:
     cluster = ObservedCluster(ClusterSettings(stack.kafka))
     services = Services(database, cluster=cluster)
     services.users.add("admin", PASSWORD)
-    services.users.add("ann", PASSWORD, Role.OPERATOR)
+    services.users.add("ann", PASSWORD, UserRole.OPERATOR)
     token = services.logins.open("ann", 3_600)
     app = create_app(services)
     yield TestClient(app, base_url=f"http://x{PREFIX}", headers={"Authorization": f"Bearer {token}"})

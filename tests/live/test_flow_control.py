@@ -53,9 +53,9 @@ async def test_receive_maximum_of_a_subscriber(
             outstanding.append(publish_in(await raw.packet()))
             assert outstanding[-1].payload == b"%d" % number
             assert await raw.until_pong() == b""
-        await publisher.publish(topic, "after a refusal")
+        await publisher.publish(topic, "after a rejection")
         raw.send(PubRec(outstanding[0].packet_id, 0x80))
-        assert publish_in(await raw.packet()).payload == b"after a refusal"
+        assert publish_in(await raw.packet()).payload == b"after a rejection"
         await publisher.publish(topic, "after PUBCOMP")
         raw.send(PubRec(outstanding[1].packet_id))
         assert (await raw.packet())[0] == 0x62

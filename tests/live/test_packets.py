@@ -22,7 +22,7 @@ pytestmark = pytest.mark.live
 ACCEPTED_3 = "20020000"
 ACCEPTED_5 = "20..0000.*"
 REFUSED = "(2002000[1-5]|20..00[89].*)?"
-"""Any refusal, or none."""
+"""Any rejection, or none."""
 MALFORMED = "e0..81.*"
 TOO_LARGE = "e0..95.*"
 
@@ -54,61 +54,55 @@ def client_id(length: int) -> str:
 
 
 CASES = [
-    Case("M01a 3.1.1: no client id, clean session 0", None, "100C00044D5154540400003C0000", "20020002", True),
-    Case("M01a control: clean session 1", None, connect("MQTT", 4, 2, "0000"), ACCEPTED_3, False),
+    Case("3.1.1: no client id, clean session 0", None, "100C00044D5154540400003C0000", "20020002", True),
+    Case("control: clean session 1", None, connect("MQTT", 4, 2, "0000"), ACCEPTED_3, False),
+    Case("5: the rule does not leak", None, "100D00044D5154540500003C000000", "20..0000.*12.{4,}", False),
+    Case("3.1.1: password alone", None, "101200044D5154540442003C0001700003707764", REFUSED, True),
+    Case("5: password alone", None, connect("MQTT", 5, 0x42, "00000170 0003707764"), ACCEPTED_5, False),
+    Case("3.1.1: will QoS without will", None, "100D00044D515454040A003C000171", REFUSED, True),
+    Case("3.1: is disregarded", None, connect("MQIsdp", 3, 0x0A, "000171"), ACCEPTED_3, False),
+    Case("5: will QoS without will", None, connect("MQTT", 5, 0x0A, "00000171"), "(20..0081.*)?", True),
     Case(
-        "M01b 5: the rule does not leak", None, "100D00044D5154540500003C000000", "20..0000.*12.{4,}", False
-    ),
-    Case("M04a 3.1.1: password alone", None, "101200044D5154540442003C0001700003707764", REFUSED, True),
-    Case("M04a 5: password alone", None, connect("MQTT", 5, 0x42, "00000170 0003707764"), ACCEPTED_5, False),
-    Case("M04b 3.1.1: will QoS without will", None, "100D00044D515454040A003C000171", REFUSED, True),
-    Case("M04b 3.1: is disregarded", None, connect("MQIsdp", 3, 0x0A, "000171"), ACCEPTED_3, False),
-    Case("M04b 5: will QoS without will", None, connect("MQTT", 5, 0x0A, "00000171"), "(20..0081.*)?", True),
-    Case(
-        "M04b control: a will of QoS 1",
+        "control: a will of QoS 1",
         None,
         connect("MQTT", 4, 0x0E, "000171 000177 000178"),
         ACCEPTED_3,
         False,
     ),
-    Case("M04c 3.1.1: reserved bit", None, "100D00044D5154540403003C000172", REFUSED, True),
-    Case("M04c 5: reserved bit", None, connect("MQTT", 5, 3, "00000172"), "(20..0081.*)?", True),
-    Case("M04d 3.1.1: will QoS 3", None, "101500044D515454041E003C0001770003772F74000178", REFUSED, True),
+    Case("3.1.1: reserved bit", None, "100D00044D5154540403003C000172", REFUSED, True),
+    Case("5: reserved bit", None, connect("MQTT", 5, 3, "00000172"), "(20..0081.*)?", True),
+    Case("3.1.1: will QoS 3", None, "101500044D515454041E003C0001770003772F74000178", REFUSED, True),
     Case(
-        "M04d 5: will QoS 3",
+        "5: will QoS 3",
         None,
         connect("MQTT", 5, 0x1E, "00000177000003772F74000178"),
         "(20..0081.*)?",
         True,
     ),
-    Case("M05a 3.1: 23 characters", None, connect("MQIsdp", 3, 2, client_id(23)), ACCEPTED_3, False),
-    Case("M05b 3.1: 24 characters", None, connect("MQIsdp", 3, 2, client_id(24)), "20020002", True),
-    Case("M05b control: 3.1.1", None, connect("MQTT", 4, 2, client_id(24)), ACCEPTED_3, False),
-    Case("M05c MQTT/3", None, connect("MQTT", 3, 2, "000171"), "20020001|20..0084.*", True),
-    Case("M05c MQTT/6", None, connect("MQTT", 6, 2, "00000171"), "20020001|20..0084.*", True),
-    Case("M05c MQTT/255", None, connect("MQTT", 255, 2, "00000171"), "20020001|20..0084.*", True),
-    Case("M05c MQIsdp/4", None, connect("MQIsdp", 4, 2, "000171"), "(20020001|20..0084.*)?", True),
-    Case("M05d MQTx", None, connect("MQTx", 4, 2, "000171"), REFUSED, True),
-    Case("M06a 3.1.1: PINGREQ with a body", 4, "C002C000", "", True),
-    Case("M06a 5: PINGREQ with a body", 5, "C002C000", MALFORMED, True),
-    Case("M06a control: PINGREQ", 4, "C000", "d000", False),
-    Case("M06b 3.1.1: a length of five bytes", 4, "30FFFFFFFF01", "", True),
-    Case("M06b 5: a length of five bytes", 5, "30FFFFFFFF01", MALFORMED, True),
-    Case("M06c 3.1.1: 256 MiB announced", 4, "30FFFFFF7F" + "00" * 10, "", True),
-    Case("M06c 5: 256 MiB announced", 5, "30FFFFFF7F" + "00" * 10, TOO_LARGE, True),
-    Case(
-        "M06d 5: a property length in more bytes than it needs", 5, "3208000170000980 0078", MALFORMED, True
-    ),
-    Case(
-        "M06d control: a property length in one byte", 5, "32070001700009 0078", "40020009|40030009.*", False
-    ),
+    Case("3.1: 23 characters", None, connect("MQIsdp", 3, 2, client_id(23)), ACCEPTED_3, False),
+    Case("3.1: 24 characters", None, connect("MQIsdp", 3, 2, client_id(24)), "20020002", True),
+    Case("control: 3.1.1", None, connect("MQTT", 4, 2, client_id(24)), ACCEPTED_3, False),
+    Case("MQTT/3", None, connect("MQTT", 3, 2, "000171"), "20020001|20..0084.*", True),
+    Case("MQTT/6", None, connect("MQTT", 6, 2, "00000171"), "20020001|20..0084.*", True),
+    Case("MQTT/255", None, connect("MQTT", 255, 2, "00000171"), "20020001|20..0084.*", True),
+    Case("MQIsdp/4", None, connect("MQIsdp", 4, 2, "000171"), "(20020001|20..0084.*)?", True),
+    Case("MQTx", None, connect("MQTx", 4, 2, "000171"), REFUSED, True),
+    Case("3.1.1: PINGREQ with a body", 4, "C002C000", "", True),
+    Case("5: PINGREQ with a body", 5, "C002C000", MALFORMED, True),
+    Case("control: PINGREQ", 4, "C000", "d000", False),
+    Case("3.1.1: a length of five bytes", 4, "30FFFFFFFF01", "", True),
+    Case("5: a length of five bytes", 5, "30FFFFFFFF01", MALFORMED, True),
+    Case("3.1.1: 256 MiB announced", 4, "30FFFFFF7F" + "00" * 10, "", True),
+    Case("5: 256 MiB announced", 5, "30FFFFFF7F" + "00" * 10, TOO_LARGE, True),
+    Case("5: a property length in more bytes than it needs", 5, "3208000170000980 0078", MALFORMED, True),
+    Case("control: a property length in one byte", 5, "32070001700009 0078", "40020009|40030009.*", False),
     Case("5: PUBREL of an unknown id", 5, "62021234", "7003123492|700412349200", False),
     Case("3.1.1: PUBREL of an unknown id", 4, "62021234", "70021234", False),
     Case("5: PUBREL with wrong flags", 5, "60021234", MALFORMED, True),
     Case("3.1.1: PUBREL with wrong flags", 4, "60021234", "", True),
-    Case("M35c 5: Receive Maximum 0", None, connect("MQTT", 5, 2, "03210000000171"), "20..0082.*", True),
+    Case("5: Receive Maximum 0", None, connect("MQTT", 5, 2, "03210000000171"), "20..0082.*", True),
     Case("5: Maximum Packet Size 0", None, connect("MQTT", 5, 2, "052700000000000171"), "20..0082.*", True),
-    Case("M37f 5: neither topic nor alias", 5, "3004000000 78", "e0..82.*", True),
+    Case("5: neither topic nor alias", 5, "3004000000 78", "e0..82.*", True),
     Case("5: UNSUBSCRIBE of nothing", 5, "A2090002000004 6E6F7065", "b00400020011", False),
     Case("3.1.1: UNSUBSCRIBE of nothing", 4, "A20800020004 6E6F7065", "b0020002", False),
     Case("SUBSCRIBE without a filter", 5, "82030001 00", "e0..82.*", True),

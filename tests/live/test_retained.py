@@ -132,23 +132,23 @@ async def test_a_retained_copy_carries_the_subscription_identifier(
 
 
 @pytest.mark.mqtt(v3="3.3.1-8 3.3.1-9", v5="3.3.1-12 3.3.1-13")
-@pytest.mark.parametrize("is_kept", [False, True])
+@pytest.mark.parametrize("is_persistent", [False, True])
 async def test_retain_flag_for_existing_and_new_subscriptions(
-    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, is_kept: bool
+    connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, publisher: Peer, topic: str, is_persistent: bool
 ) -> None:
     """Also across a reconnect."""
-    properties = PERSISTENT if is_kept else NO_PROPERTIES
+    properties = PERSISTENT if is_persistent else NO_PROPERTIES
     plain, as_published = await connect(gw2, properties=properties), await connect(gw2, properties=properties)
     await plain.subscribe(topic, qos=1)
     await as_published.subscribe(topic, qos=1, retain_as_published=True)
     old = await connect(gw2, V3_1_1)
     await old.subscribe(topic, qos=1)
-    if is_kept:
+    if is_persistent:
         for peer in (plain, as_published):
             await peer.client.disconnect()
     await publisher.publish(topic, "1", retain=True)
     await publisher.publish(topic, "0")
-    if is_kept:
+    if is_persistent:
         plain = await connect(gw1, client_id=plain.client_id, clean_start=False, properties=PERSISTENT)
         as_published = await connect(
             gw1, client_id=as_published.client_id, clean_start=False, properties=PERSISTENT

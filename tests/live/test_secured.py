@@ -22,7 +22,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from identity.answers import ClientType
 from identity.database import open_database
-from identity.mosquitto.migration import import_mosquitto
+from identity.imports.mosquitto.migration import import_mosquitto
 from identity.passwords import hash_password
 from identity.stored_credentials import StoredCredentials
 from tests.identity.providers.tokens import signed

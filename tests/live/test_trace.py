@@ -62,12 +62,12 @@ async def tracing(stack: Stack, *wanted: str) -> AsyncIterator[Steps]:
         await process.communicate()
 
 
-@pytest.mark.parametrize("is_kept", [False, True])
+@pytest.mark.parametrize("is_persistent", [False, True])
 async def test_a_trace_follows_a_message_across_gateways(
-    stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, is_kept: bool
+    stack: Stack, connect: Connecting, gw1: MqttAddress, gw2: MqttAddress, topic: str, is_persistent: bool
 ) -> None:
     publisher = await connect(gw1)
-    properties = Properties(session_expiry_interval=600) if is_kept else NO_PROPERTIES
+    properties = Properties(session_expiry_interval=600) if is_persistent else NO_PROPERTIES
     subscriber = await connect(gw2, properties=properties)
     await subscriber.subscribe(f"{topic}/#")
     async with tracing(stack, "--client", subscriber.client_id, "--topic", topic) as step:
@@ -92,6 +92,6 @@ async def test_a_trace_follows_a_message_across_gateways(
     assert received[whole["appended"]["publish"]]["node"] == gw1.node
     assert whole["sent"]["node"] == gw2.node
     assert whole["sent"]["client"] == whole["acknowledged"]["client"] == subscriber.client_id
-    wrote_to = "tbmq.msg.persisted" if is_kept else f"tbmq.msg.downlink.basic.{gw2.node}"
+    wrote_to = "tbmq.msg.persisted" if is_persistent else f"tbmq.msg.downlink.basic.{gw2.node}"
     assert whole["routed"]["kafka"]["topic"] == wrote_to
     assert "not to be seen" not in str(ways)

@@ -5,7 +5,7 @@ import json
 from contracts.kafka_topics import KafkaTopics
 from kafkaio.metadata import Replicas
 from routing.errors import LogTruncatedError, RouteTableError
-from routing.survey import Survey
+from routing.supervision.survey import Survey
 
 TOPICS = KafkaTopics()
 APP = TOPICS.application("app1")
@@ -30,9 +30,9 @@ class FakeCluster:
             "target_watch.Metadata",
         ):
             monkeypatch.setattr(f"routing.{name}", lambda *_: self)
-        monkeypatch.setattr("routing.planning.survey_table", self.survey)
-        monkeypatch.setattr("routing.planning.REFRESH_SECONDS", 0)
-        monkeypatch.setattr("routing.target_watch.GRACE_SECONDS", 0)
+        monkeypatch.setattr("routing.supervision.planning.survey_table", self.survey)
+        monkeypatch.setattr("routing.supervision.planning.REFRESH_SECONDS", 0)
+        monkeypatch.setattr("routing.supervision.target_watch.GRACE_SECONDS", 0)
 
     def survey(self, *_):
         if self.failing_surveys:

@@ -11,7 +11,7 @@ from pathlib import Path
 from pyspark.sql import SparkSession
 
 from routing.job import Settings, prepare_query, watch_hooks
-from routing.supervision import Supervisor
+from routing.supervision.supervisor import Supervisor
 from tests.routing.broker import Broker
 
 BATCH_SECONDS = 5

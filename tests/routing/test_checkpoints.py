@@ -2,12 +2,12 @@
 
 import pytest
 
-from routing.checkpoints import position_on_disk
 from routing.errors import CheckpointError
-from routing.generations import FIRST, Generation, Position
 from routing.job import Settings, start_query
-from routing.metrics import RouterMetrics
-from routing.planning import Planner, QueryPlan
+from routing.supervision.checkpoints import position_on_disk
+from routing.supervision.generations import FIRST, Generation, Position
+from routing.supervision.metrics import RouterMetrics
+from routing.supervision.planning import Planner, QueryPlan
 from tests.routing.fake_cluster import TOPICS, FakeCluster, write_commit
 from tests.routing.running import running_router
 

@@ -10,8 +10,8 @@ from confluent_kafka import TopicPartition
 from bench.relay import KafkaRelay
 from contracts.routed_record import TOPIC
 from kafkaio.clients import new_consumer, new_producer
-from routing import drain_barrier
-from routing.drain_barrier import DrainBarrier
+from routing.supervision import drain_barrier
+from routing.supervision.drain_barrier import DrainBarrier
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.timeouts import RoundTrip

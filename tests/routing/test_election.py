@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from routing.election import (
+from routing.supervision.election import (
     CAUTIOUS_TICKS,
     CONTEST_TICKS,
     GRACE_TICKS,

@@ -7,10 +7,10 @@ import pytest
 from pyspark.errors import PySparkException
 
 from contracts.router_record import ROUTING, Heartbeat
-from routing.election import Election
 from routing.failures import FENCED
-from routing.overlap import PreparedQuery
-from routing.supervision import MAX_FAILURES, SECONDS_TO_PASS, Supervisor
+from routing.supervision.election import Election
+from routing.supervision.overlap import PreparedQuery
+from routing.supervision.supervisor import MAX_FAILURES, SECONDS_TO_PASS, Supervisor
 from tests.routing.fake_cluster import TOPICS, FakeCluster
 
 FAILURES = MAX_FAILURES + 2
@@ -18,7 +18,7 @@ FAILURES = MAX_FAILURES + 2
 
 @pytest.fixture(autouse=True)
 def cluster(monkeypatch):
-    monkeypatch.setattr("routing.supervision.BACK_OFF_SECONDS", 0)
+    monkeypatch.setattr("routing.supervision.supervisor.BACK_OFF_SECONDS", 0)
     return FakeCluster(monkeypatch)
 
 
@@ -37,7 +37,7 @@ def supervisor_of(start, path, rollover_seconds, **more):
 def test_the_old_generation_outlives_failed_rollovers(cluster, tmp_path, monkeypatch, step):
     first, failed, numbers = running_query(), [], []
     barrier = MagicMock(passed=lambda *_: {0: 500})
-    monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: barrier)
+    monkeypatch.setattr("routing.supervision.supervisor.DrainBarrier", lambda *_: barrier)
 
     def start(plan):
         numbers.append(plan.generation.number)
@@ -82,8 +82,10 @@ def test_a_stalled_query_is_restarted(tmp_path):
 
 
 def test_many_new_subscriptions_bring_the_rollover_forward(cluster, tmp_path, monkeypatch):
-    monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: MagicMock(passed=lambda *_: {0: 500}))
-    monkeypatch.setattr("routing.supervision.REFRESH_SECONDS", 0)
+    monkeypatch.setattr(
+        "routing.supervision.supervisor.DrainBarrier", lambda *_: MagicMock(passed=lambda *_: {0: 500})
+    )
+    monkeypatch.setattr("routing.supervision.supervisor.REFRESH_SECONDS", 0)
     started_at = []
 
     def poll(_seconds):
@@ -117,7 +119,7 @@ def test_a_slow_warm_up_takes_one_query_and_one_marker(tmp_path, monkeypatch, ou
         queries.append(running_query())
         return queries[0]
 
-    monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: MagicMock(is_live=is_live))
+    monkeypatch.setattr("routing.supervision.supervisor.DrainBarrier", lambda *_: MagicMock(is_live=is_live))
     supervisor = supervisor_of(start, tmp_path, 60, election=election, keep_warm=pytest.fail)
     supervisor.role_changed = lambda is_active: is_active or supervisor.stop()
     supervisor.run()

@@ -9,7 +9,7 @@ from routing.failures import Failure
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 from routing.pipeline import route
-from routing.transforms.routed import Backlog
+from routing.transforms.routed import ReroutedRange
 from sluicemq.formats.message_table import PROBE_KEY
 from tests.routing import rows
 from tests.routing.running import running_router
@@ -61,7 +61,7 @@ def test_an_older_table_stops_at_a_fence(spark):
 
 def test_no_filter_of_the_plan_hides_a_fence(spark, tmp_path):
     (file := tmp_path / "hooks.toml").write_text(HOOKS)
-    hooks, backlog = Hooks(read_configuration(file)), Backlog({TOPICS.shares}, {1: START + 1})
+    hooks, backlog = Hooks(read_configuration(file)), ReroutedRange({TOPICS.shares}, {1: START + 1})
     assert_fenced(plan(spark, fence(11, 0), hooks=hooks, backlog=backlog, quarantine={TOPICS.persisted}))
 
 

@@ -7,9 +7,9 @@ import pytest
 
 from bench.relay import KafkaRelay
 from kafkaio.clients import new_consumer
-from routing import heartbeats
-from routing.election import Election
-from routing.heartbeats import Heartbeats
+from routing.supervision import heartbeats
+from routing.supervision.election import Election
+from routing.supervision.heartbeats import Heartbeats
 
 
 def wait_until(holds):

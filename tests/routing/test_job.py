@@ -16,8 +16,8 @@ from bench.relay import KafkaRelay
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from routing.job import ACTIVE, STANDING_BY, parse_arguments
-from routing.router_log import RouterLog
-from routing.supervision import PROOF_RECORDS
+from routing.supervision.router_log import RouterLog
+from routing.supervision.supervisor import PROOF_RECORDS
 from tests.job_process import job_process, kill_jvm, wait_until_started
 from tests.spark_session import submit_environment
 

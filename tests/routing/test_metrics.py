@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from routing.metrics import RouterMetrics
-from routing.router_stats import STANDBY, STOPPED, RouterStats
-from routing.survey import Survey
+from routing.supervision.metrics import RouterMetrics
+from routing.supervision.router_stats import STANDBY, STOPPED, RouterStats
+from routing.supervision.survey import Survey
 from tests.docs.metrics_page import page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 

@@ -5,36 +5,36 @@ from __future__ import annotations
 import pytest
 
 from routing.routes.kafka import RouteLog
-from sluicemq.formats.errors import MomentError
-from sluicemq.formats.moments import LATEST, Moment, encode_offsets
+from sluicemq.formats.errors import PositionError
+from sluicemq.formats.positions import LATEST, LogPosition, encode_offsets
 from tests.routing.broker import Broker
 
 
 @pytest.mark.parametrize(
     ("text", "moment"),
     [
-        ("latest", Moment(end=LATEST)),
-        ("1764410400000", Moment(at_ms=1764410400000)),
-        ("2025-11-29T10:00:00Z", Moment(at_ms=1764410400000)),
-        ("2025-11-29T11:00:00.5+01:00", Moment(at_ms=1764410400500)),
-        ('{"1": 4, "0": 3}', Moment(offsets=((0, 3), (1, 4)))),
+        ("latest", LogPosition(end=LATEST)),
+        ("1764410400000", LogPosition(at_ms=1764410400000)),
+        ("2025-11-29T10:00:00Z", LogPosition(at_ms=1764410400000)),
+        ("2025-11-29T11:00:00.5+01:00", LogPosition(at_ms=1764410400500)),
+        ('{"1": 4, "0": 3}', LogPosition(offsets=((0, 3), (1, 4)))),
     ],
 )
-def test_valid_positions_are_parsed(text: str, moment: Moment) -> None:
-    assert Moment.parse(text) == moment
+def test_valid_positions_are_parsed(text: str, moment: LogPosition) -> None:
+    assert LogPosition.parse(text) == moment
 
 
 @pytest.mark.parametrize(
     "text", ["", "now", "-1", "{}", '{"0": -1}', '{"0": "x"}', '{"0"', "2025-13-01T00:00Z"]
 )
 def test_an_invalid_position_is_rejected(text: str) -> None:
-    with pytest.raises(MomentError, match="use earliest"):
-        Moment.parse(text)
+    with pytest.raises(PositionError, match="use earliest"):
+        LogPosition.parse(text)
 
 
 def test_a_time_needs_its_zone() -> None:
-    with pytest.raises(MomentError, match="time zone"):
-        Moment.parse("2025-11-29T10:00:00")
+    with pytest.raises(PositionError, match="time zone"):
+        LogPosition.parse("2025-11-29T10:00:00")
 
 
 @pytest.mark.live
@@ -46,7 +46,7 @@ def test_positions_resolve_to_offsets(broker: Broker) -> None:
     log = RouteLog(broker.bootstrap, name)
 
     def offsets(text: str) -> dict[int, int]:
-        return Moment.parse(text).resolve(log)
+        return LogPosition.parse(text).resolve(log)
 
     assert offsets("earliest") == {0: 0, 1: 0}
     assert offsets("latest") == {0: 3, 1: 0}
@@ -54,7 +54,7 @@ def test_positions_resolve_to_offsets(broker: Broker) -> None:
     assert offsets("1700000002001") == {0: 2, 1: 0}
     assert offsets("1700000009000") == {0: 3, 1: 0}
     assert offsets(encode_offsets({0: 2, 1: 0})) == {0: 2, 1: 0}
-    with pytest.raises(MomentError, match="for each of them"):
+    with pytest.raises(PositionError, match="for each of them"):
         offsets('{"0": 1}')
-    with pytest.raises(MomentError, match="ends at 3"):
+    with pytest.raises(PositionError, match="ends at 3"):
         offsets('{"0": 4, "1": 0}')

@@ -16,7 +16,7 @@ from contracts.routed_record import decode_route
 from contracts.subscription_record import SubscriptionRecord
 from routing.pipeline import route
 from routing.routes.datasource import MqttRoutes
-from routing.survey import survey_table
+from routing.supervision.survey import survey_table
 from sluicemq.formats.topics import matches
 from sluicemq.kafka.source import source_options
 from tests.routing.broker import Broker

@@ -6,9 +6,9 @@ import pytest
 
 from kafkaio.metadata import Replicas
 from routing.errors import CheckpointError
-from routing.generations import Generation, Position
-from routing.metrics import RouterMetrics
-from routing.planning import Planner, QueryPlan
+from routing.supervision.generations import Generation, Position
+from routing.supervision.metrics import RouterMetrics
+from routing.supervision.planning import Planner, QueryPlan
 from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster, write_commit
 
 
@@ -117,7 +117,7 @@ def test_a_writable_topic_or_an_outage_of_the_cluster_pauses_nothing(cluster, ro
 
 
 def test_a_short_outage_pauses_nothing(cluster, router, monkeypatch):
-    monkeypatch.setattr("routing.target_watch.GRACE_SECONDS", 3_600)
+    monkeypatch.setattr("routing.supervision.target_watch.GRACE_SECONDS", 3_600)
     cluster.topics[APP] = OFFLINE
     assert not router.is_outdated()
 

@@ -3,8 +3,8 @@
 import pytest
 from confluent_kafka import TopicPartition
 
-from routing.generations import Generation, Position
-from routing.router_log import RouterLog
+from routing.supervision.generations import Generation, Position
+from routing.supervision.router_log import RouterLog
 from tests.routing.running import running_router
 
 pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]

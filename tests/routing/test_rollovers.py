@@ -6,9 +6,9 @@ from unittest.mock import MagicMock
 import pytest
 from pyspark.errors import PySparkException
 
-from routing.overlap import PreparedQuery
-from routing.planning import BACKLOG_RECORDS
-from routing.supervision import PROOF_RECORDS, SECONDS_TO_PASS, Supervisor
+from routing.supervision.overlap import PreparedQuery
+from routing.supervision.planning import BACKLOG_RECORDS
+from routing.supervision.supervisor import PROOF_RECORDS, SECONDS_TO_PASS, Supervisor
 from tests.routing.fake_cluster import APP, TOPICS, FakeCluster
 
 INTERVALS = 20
@@ -21,9 +21,9 @@ class Router:
         self.cluster, self.events, self.polls = FakeCluster(monkeypatch), [], 0
         self.after_first_start = self.while_building = self.when_starting = lambda: None
         self.barrier = MagicMock(passed=self.passed, answering=set())
-        monkeypatch.setattr("routing.supervision.DrainBarrier", lambda *_: self.barrier)
-        monkeypatch.setattr("routing.supervision.BACK_OFF_SECONDS", 0)
-        monkeypatch.setattr("routing.planning.STALE_RECORDS", float("inf"))
+        monkeypatch.setattr("routing.supervision.supervisor.DrainBarrier", lambda *_: self.barrier)
+        monkeypatch.setattr("routing.supervision.supervisor.BACK_OFF_SECONDS", 0)
+        monkeypatch.setattr("routing.supervision.planning.STALE_RECORDS", float("inf"))
         self.supervisor = Supervisor(
             self.prepare, lambda: None, "unused:9092", TOPICS, path, None, 1e-9, path
         )
@@ -115,7 +115,7 @@ def test_a_successor_that_writes_to_a_returned_topic_skips_nothing_and_catches_u
 
 
 def test_a_successor_without_task_slots_gets_its_predecessors(router, monkeypatch):
-    monkeypatch.setattr("routing.overlap.SECONDS_TO_START", -1)
+    monkeypatch.setattr("routing.supervision.overlap.SECONDS_TO_START", -1)
     router.after_first_start, router.barrier.is_live.return_value = router.change_routes, False
     router.supervisor.run()
     assert (router.events[:3], router.supervisor.cold_starts) == (["start 1", "start 2", "stop 1"], 2)
@@ -126,7 +126,7 @@ def test_the_query_is_restarted_if_two_never_fit(router, monkeypatch):
         if router.events == ["start 1"]:
             raise PySparkException("no memory")
 
-    monkeypatch.setattr("routing.supervision.OVERDUE_SECONDS", 0)
+    monkeypatch.setattr("routing.supervision.supervisor.OVERDUE_SECONDS", 0)
     router.after_first_start, router.when_starting = router.change_routes, fail_beside_another
     router.supervisor.run()
     assert router.events[:3] == ["start 1", "stop 1", "start 4"]

@@ -7,8 +7,8 @@ import pytest
 from contracts.kafka_topics import KafkaTopic
 from contracts.router_record import KEY, POSITIONS
 from routing.errors import CheckpointError
-from routing.generations import Generation, Position
-from routing.router_log import RouterLog
+from routing.supervision.generations import Generation, Position
+from routing.supervision.router_log import RouterLog
 from tests.routing.broker import Broker
 
 pytestmark = pytest.mark.live

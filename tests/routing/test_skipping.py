@@ -3,10 +3,10 @@
 import pytest
 
 from contracts.probe_record import is_answer
-from routing.generations import Generation
 from routing.job import Settings, prepare_query
-from routing.planning import QueryPlan
 from routing.skipping import SkippedOffsets
+from routing.supervision.generations import Generation
+from routing.supervision.planning import QueryPlan
 from sluicemq.formats.message_table import PROBE_KEY
 
 

@@ -9,11 +9,11 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopics
 from routing.errors import CheckpointError
-from routing.generations import Generation
-from routing.planning import QueryPlan
-from routing.router_stats import RESTARTING, ROLLING_OVER, RUNNING, STARTING, RouterStats
-from routing.status_reporter import describe
-from routing.supervision import Supervisor
+from routing.supervision.generations import Generation
+from routing.supervision.planning import QueryPlan
+from routing.supervision.router_stats import RESTARTING, ROLLING_OVER, RUNNING, STARTING, RouterStats
+from routing.supervision.status_reporter import describe
+from routing.supervision.supervisor import Supervisor
 from sluicemq.formats.topics import Shape
 from telemetry.health import Health
 from tests.routing.fake_cluster import FakeCluster

@@ -8,13 +8,13 @@ import pytest
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaError, KafkaException
-from routing.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
-from routing.generations import Generation
-from routing.planning import QueryPlan
-from routing.router_stats import STANDBY
-from routing.status_reporter import describe
-from routing.supervision import Supervisor
-from routing.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
+from routing.supervision.checks import REPORT_ROLLOVERS, liveness_checks, readiness_checks, reported_checks
+from routing.supervision.generations import Generation
+from routing.supervision.planning import QueryPlan
+from routing.supervision.router_stats import STANDBY
+from routing.supervision.status_reporter import describe
+from routing.supervision.supervisor import Supervisor
+from routing.supervision.watchdog import HUNG_CHECKS, STALL_SECONDS, START_SECONDS, STOP_SECONDS, Watchdog
 from sluicemq.kafka.timeouts import RoundTrip
 from telemetry.health import Health
 
@@ -23,7 +23,7 @@ class Router:
     def __init__(self, path, monkeypatch):
         self.now, self.exits = 0.0, []
         self.barrier = MagicMock(**{"output_size.return_value": 7})
-        monkeypatch.setattr("routing.watchdog.DrainBarrier", lambda *_: self.barrier)
+        monkeypatch.setattr("routing.supervision.watchdog.DrainBarrier", lambda *_: self.barrier)
         self.supervisor = Supervisor(
             None, None, "unused:9092", KafkaTopics(), path, str(path), query=object()
         )

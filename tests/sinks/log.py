@@ -11,7 +11,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from contracts import persisted_record, publish_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics
-from contracts.persisted_log import Backlog, Repeats
+from contracts.persisted_log import PendingBacklog, Repeats
 from contracts.persisted_record import EventKind
 from contracts.publish_record import PublishRecord
 from contracts.routed_record import TOPIC, encode_id
@@ -104,13 +104,13 @@ class Log:
     def queued(self) -> dict[str, tuple[list[int], set[int]]]:
         """A reference model of each client's pending and received offsets."""
         repeats = {partition: Repeats() for partition in range(self.partitions)}
-        clients: dict[str, tuple[int, Backlog[None]]] = {}
+        clients: dict[str, tuple[int, PendingBacklog[None]]] = {}
         for partition, offset, key, value, headers in self.written:
             try:
                 record = persisted_record.decode(offset, key, value, headers)
             except RecordError:
                 continue
-            backlog = clients.setdefault(record.client_id, (partition, Backlog()))[1]
+            backlog = clients.setdefault(record.client_id, (partition, PendingBacklog()))[1]
             if isinstance(record, persisted_record.Event):
                 backlog.apply(record)
             elif not repeats[partition].is_repeat(

@@ -223,7 +223,7 @@ def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: St
         assert stored(log, store) == log.queued()
 
 
-def test_a_store_of_another_kafka_is_refused(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
+def test_a_store_of_another_kafka_is_rejected(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
     log.messages("c", 10)
     store_all(spark, log, settings)
     other = Log(log.bootstrap, type(log.topics)(f"{log.topics.prefix}-other"), partitions=2)

@@ -114,7 +114,7 @@ class PostgresServer:
     def __init__(self, folder: Path) -> None:
         """A server whose files are in `folder`, which its own user must be able to reach."""
         self._folder = folder
-        self._user = "nobody" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root.
+        self._user = "nobody" if os.geteuid() == 0 else None  # PostgreSQL rejects to run as root.
 
     def fresh(self) -> dict[str, Any]:
         """A database of its own."""

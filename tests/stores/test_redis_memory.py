@@ -33,8 +33,8 @@ def test_a_full_server_is_readable_and_accepts_acknowledgements(opened):
     assert store.backlog(0, "a") == before
 
 
-def test_reading_works_when_multi_is_refused(opened, monkeypatch):
-    """A full Redis 7 refuses it; the Valkey that runs here does not."""
+def test_reading_works_when_multi_is_rejected(opened, monkeypatch):
+    """A full Redis 7 rejects it; the Valkey that runs here does not."""
     store, _ = opened
     client = 'ä"\U0001f600'
     write(store, message(0, client), message(1, client, b"\xff\0"), received(2, 0, client_id=client))

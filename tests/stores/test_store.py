@@ -187,7 +187,7 @@ class TestStore:
             store.write(1, ahead.batch())
         assert (offsets(store), store.partition_position(1)) == ([0, 1], None)
 
-    def test_of_two_writers_one_is_refused(self, store: Store, reopen: Callable[..., Store]) -> None:
+    def test_of_two_writers_one_is_rejected(self, store: Store, reopen: Callable[..., Store]) -> None:
         stores = [store, reopen()]
         refused: list[int] = []
 

@@ -1,4 +1,4 @@
-"""The previous release, unpacked from git history and run with this environment's dependencies."""
+"""An earlier release, unpacked from git history and run with this environment's dependencies."""
 
 import json
 import os
@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -14,48 +15,75 @@ from admin.stack.ports import LOOPBACK, free_ports
 from admin.stack.supervisor import Part, Supervisor
 from admin.stack.wheel import SOURCE
 
-COMMIT = "9f661f1"
+FIRST, SECOND = "9f661f1", "96e907ea"
 
 _STACK = """
 import json, pathlib, sys
 from admin.stack import embedded
-options = embedded.StackOptions(pathlib.Path(sys.argv[1]), gateways=1, gateway_settings=json.loads(sys.argv[2]))
-with embedded.embedded_stack(options) as stack:
-    print(json.dumps([embedded.__file__, stack.mqtt[0].port, stack.store]), flush=True)
-    sys.stdin.read()
+with embedded.embedded_stack(embedded.StackOptions(pathlib.Path(sys.argv[1]), **json.loads(sys.argv[2]))) as stack:
+    print(json.dumps([embedded.__file__, [one.port for one in stack.mqtt], stack.kafka, stack.store]), flush=True)
+    for line in sys.stdin:
+        restarts = stack.restarts(line.strip())
+        stack.supervisor.stop_part(line.strip())
+        print(restarts, flush=True)
 """
+
+
+@dataclass
+class OldStack:
+    process: subprocess.Popen
+    mqtt: list[MqttAddress]
+    kafka: str
+    store: str
+
+    def stop_part(self, name):
+        """Send it SIGTERM, and wait until it has exited. It must not have crashed before."""
+        print(name, file=self.process.stdin, flush=True)
+        assert self.process.stdout.readline() == "0\n"
 
 
 class Release:
     """Skips the test if the commit is not available."""
 
-    def __init__(self, folder, settings):
+    def __init__(self, commit, folder, settings):
         git = ["git", "-C", SOURCE]
-        if not shutil.which("git") or subprocess.run([*git, "cat-file", "-e", COMMIT]).returncode:
-            pytest.skip(f"Commit {COMMIT} is not available: use a git clone with its full history")
+        if not shutil.which("git") or subprocess.run([*git, "cat-file", "-e", commit]).returncode:
+            pytest.skip(f"Commit {commit} is not available: use a git clone with its full history")
         folder.mkdir()
-        archive = subprocess.check_output([*git, "archive", COMMIT])
+        archive = subprocess.check_output([*git, "archive", commit])
         subprocess.run([shutil.which("tar"), "-x", "-C", folder], input=archive, check=True)
         self._folder = folder
         self._settings = settings
         self._imports = {"PYTHONPATH": str(folder), "PYTHONSAFEPATH": "1", "PYTHONUNBUFFERED": "1"}
 
     @contextmanager
-    def stack(self, data):
-        """Run its embedded stack; yields the address of `gw1` and the store's URL."""
+    def stack(self, data, **options):
+        """Run its embedded stack."""
+        options = {"gateways": 1, "gateway_settings": self._settings} | options
         with subprocess.Popen(
-            [sys.executable, "-c", _STACK, data, json.dumps(self._settings)],
+            [sys.executable, "-c", _STACK, data, json.dumps(options)],
             cwd=self._folder,
             env=os.environ | self._imports,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            text=True,
         ) as process:
             line = process.stdout.readline()
-            assert line, f"The previous release did not start: see {data}/logs"
-            module, port, store = json.loads(line)
+            assert line, f"The earlier release did not start: see {data}/logs"
+            module, ports, kafka, store = json.loads(line)
             assert module.startswith(str(self._folder))
-            yield MqttAddress("gw1", LOOPBACK, port), store
+            mqtt = [MqttAddress(f"gw{number}", LOOPBACK, port) for number, port in enumerate(ports, 1)]
+            yield OldStack(process, mqtt, kafka, store)
         assert process.returncode == 0
+
+    def part(self, part):
+        """The same process, from this release."""
+        return replace(part, environment={**part.environment, **self._imports})
+
+    def command(self, *arguments):
+        """Run its `sluicemq`."""
+        command = [sys.executable, "-m", "admin", *arguments]
+        subprocess.run(command, cwd=self._folder, env=os.environ | self._imports, check=True)
 
     @contextmanager
     def gateway(self, node, stack):

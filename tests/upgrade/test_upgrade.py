@@ -1,7 +1,10 @@
-"""The previous release's data continues, and its gateways work beside the current ones."""
+"""The data of both earlier releases continues, and the first one's gateways work beside the current ones."""
 
 import asyncio
-from contextlib import asynccontextmanager, closing
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing, suppress
 from itertools import count
 
 import pytest
@@ -13,30 +16,34 @@ from bench.stacks import extra_gateways
 from contracts.cluster_settings import STORE
 from contracts.partitioner import partition_of
 from contracts.state_record import SESSION_SINK
-from edge.mqtt.packets import PubComp, Publish, PubRec, PubRel, Will
+from edge.mqtt.packets import Will
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from kafkaio.topics import partition_count
-from stores import open_store
-from tests.live.device import device, numbered, publish_all
-from tests.live.peers import Peer, eventually, within
-from tests.upgrade.release import Release
+from tests.live.device import device, publish_all
+from tests.live.peers import eventually, within
+from tests.upgrade.release import FIRST, SECOND, Release
+from tests.upgrade.sessions import (
+    QUEUED,
+    SETTINGS,
+    finish_exchanges,
+    leave_exchanges_open,
+    peer,
+    queue_messages,
+    receive_queued,
+    wait_until_stored,
+)
 
 pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
 
-SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": "app.*"}
-OFFLINE = {"sleeper": "queue", "app-sleeper": "queue", "member": "$share/group/queue"}
-"""Client id → filter."""
-QUEUED = numbered("queued", 20)
-PERSISTED_PARTITIONS = 4
 
-
-async def test_upgrade_from_the_previous_release(tmp_path):
-    release, data = Release(tmp_path / "release", SETTINGS), tmp_path / "data"
-    with release.stack(data) as (old, store):
+async def test_upgrade_from_the_first_release(tmp_path):
+    release, data = Release(FIRST, tmp_path / "release", SETTINGS), tmp_path / "data"
+    with release.stack(data) as first:
+        [old] = first.mqtt
         open_deliveries = await leave_exchanges_open(old)
         await queue_messages(old)
-        await wait_until_stored(store, QUEUED)
+        await wait_until_stored(first.store, QUEUED)
 
     with embedded_stack(StackOptions(data, gateways=1, gateway_settings=SETTINGS)) as stack:
         [new] = stack.mqtt
@@ -64,79 +71,38 @@ async def test_upgrade_from_the_previous_release(tmp_path):
         assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
 
 
-@asynccontextmanager
-async def peer(gateway, **fields):
-    connected = await within(Peer.connect(gateway, **fields))
-    try:
-        yield connected
-    finally:
-        connected.client.drop()
-        await connected.client.ended
+async def test_a_stopped_stack_of_the_second_release_continues_with_its_sql_stores(tmp_path):
+    release, data = Release(SECOND, tmp_path / "release", SETTINGS), tmp_path / "data"
+    urls = {name: f"sqlite:///{tmp_path}/{name}.db" for name in ("store", "message_store", "database")}
+    release.command("credentials", "add", "sensor", "--client-id", "sensor", "--database", urls["database"])
+    with release.stack(data, **urls) as old:
+        open_deliveries = await leave_exchanges_open(old.mqtt[0])
+        await queue_messages(old.mqtt[0])
+        # Opening the stores with the current code would migrate them under the running sinks.
+        await eventually(lambda: stored_messages(tmp_path) == 23, "the message sink has caught up", 180)
+        await eventually(lambda: stored_queue(tmp_path) == len(QUEUED), "the sink has stored the queue", 180)
+
+    with embedded_stack(StackOptions(data, gateways=1, gateway_settings=SETTINGS, **urls)) as stack:
+        await wait_until_stored(stack.store, QUEUED)
+        await finish_exchanges(stack.mqtt[0], *open_deliveries)
+        await receive_queued(stack.mqtt[0], QUEUED)
+        await eventually(lambda: stored_messages(tmp_path) == 24, "the message sink continues", 180)
+        assert [part for part in stack.supervisor.names if stack.restarts(part)] == []
+    command = [sys.executable, "-m", "admin", "credentials", "list", "--json", "--database", urls["database"]]
+    assert '"sensor"' in await asyncio.to_thread(subprocess.check_output, command, text=True)
 
 
-async def leave_exchanges_open(gateway):
-    """The sender releases neither message. The receiver answers the first with PUBREC only, the second not at all."""
-    async with device(gateway, "receiver") as receiver, device(gateway, "sender") as sender:
-        await receiver.subscribe("exchange")
-        for packet_id in (1, 2):
-            sender.raw.send(Publish("exchange", b"%d" % packet_id, 2, packet_id=packet_id))
-            assert await sender.next() == PubRec(packet_id)
-        released, unanswered = await receiver.next(), await receiver.next()
-        receiver.raw.send(PubRec(released.packet_id))
-        assert await receiver.next() == PubRel(released.packet_id)
-    return released.packet_id, unanswered.packet_id
+def rows(path, query):
+    with closing(sqlite3.connect(path)) as connection, suppress(sqlite3.OperationalError):  # no table yet
+        return connection.execute(f"SELECT count(*) FROM {query}").fetchone()[0]  # noqa: S608
 
 
-async def finish_exchanges(gateway, released, unanswered):
-    async with device(gateway, "receiver") as receiver, device(gateway, "sender") as sender:
-        assert receiver.session_present
-        assert sender.session_present
-        assert await receiver.next() == PubRel(released)
-        assert await receiver.next() == Publish("exchange", b"2", 2, dup=True, packet_id=unanswered)
-        receiver.raw.send(PubComp(released))
-        receiver.raw.send(PubRec(unanswered))
-        assert await receiver.next() == PubRel(unanswered)
-        receiver.raw.send(PubComp(unanswered))
-
-        sender.raw.send(Publish("exchange", b"2", 2, dup=True, packet_id=2))
-        assert await sender.next() == PubRec(2)
-        for packet_id in (1, 2):
-            sender.raw.send(PubRel(packet_id))
-            assert await sender.next() == PubComp(packet_id)
-        # A duplicate would arrive before this message.
-        sender.raw.send(Publish("exchange", b"3", 2, packet_id=2))
-        assert await receiver.take(1) == ["3"]
+def stored_messages(folder):
+    return rows(folder / "message_store.db", "message")
 
 
-async def queue_messages(gateway):
-    for client_id, filter in OFFLINE.items():
-        async with device(gateway, client_id) as client:
-            await client.subscribe(filter)
-            await client.leave()
-    async with peer(gateway) as publisher:
-        await publisher.publish("state", "retained", retain=True)
-        await publish_all(publisher, "queue", QUEUED, 2)
-
-
-async def wait_until_stored(url, payloads):
-    partition = partition_of(b"sleeper", PERSISTED_PARTITIONS)
-    with closing(open_store(url)) as store:
-
-        def stored():
-            return [message.value.decode() for message in store.backlog(partition, "sleeper").messages]
-
-        await eventually(lambda: stored() == payloads, "the sink has stored the queue", 180)
-
-
-async def receive_queued(gateway, payloads):
-    for client_id in OFFLINE:
-        async with device(gateway, client_id) as client:
-            assert client.session_present
-            assert await client.take(len(payloads)) == payloads, client_id
-            await client.leave()
-    async with peer(gateway) as subscriber:
-        await subscriber.subscribe("state")
-        assert await subscriber.payloads() == ["retained"]
+def stored_queue(folder):
+    return rows(folder / "store.db", "persisted_message WHERE client_id = 'sleeper'")
 
 
 def one_client_per_partition(stack):

@@ -13,10 +13,10 @@ from admin.api.credentials_models import CredentialsModel, GivenBasic, GivenCred
 from admin.api.paging import Limit, Offset, Page, Search, page
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
-from identity import credentials_file
-from identity.credentials_export import export_credentials
-from identity.csv_rows import MAX_IMPORT_BYTES
 from identity.errors import InvalidError
+from identity.imports import credentials_file
+from identity.imports.credentials_export import export_credentials
+from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from identity.rules import Permissions
 from sluicemq.formats.text_files import MIB, TextFileError, decode_text
 

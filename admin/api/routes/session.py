@@ -13,7 +13,7 @@ from admin.api.auditing import record
 from admin.api.caller import COOKIE, AppServices, Viewer, csrf_token
 from admin.api.problems import ProblemError
 from identity.logins import Login
-from identity.roles import Role
+from identity.roles import UserRole
 
 LOGIN_SECONDS = 8 * 3_600
 """The lifetime of a browser session: one work shift."""
@@ -32,7 +32,7 @@ class SessionModel(BaseModel):
     """The current login session."""
 
     user: str
-    role: Role
+    role: UserRole
     csrf_token: str
     """Send it as `X-CSRF-Token` with every modifying request."""
     expires_at_ms: int
@@ -56,7 +56,7 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
         # An unknown name may be a password that was typed into the wrong field.
         is_known = any(one.name == given.name for one in services.users.list())
         record(request, given.name if is_known else "(unknown)", "failed login", {})
-        raise ProblemError(HTTPStatus.UNAUTHORIZED, _refusal(services))
+        raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
     token = services.logins.open(user.name, LOGIN_SECONDS)
     response.set_cookie(
         COOKIE,
@@ -68,7 +68,7 @@ def log_in(given: LoginRequest, request: Request, response: Response, services: 
     )
     login = services.logins.find(token)
     if login is None:  # the user was removed concurrently
-        raise ProblemError(HTTPStatus.UNAUTHORIZED, _refusal(services))
+        raise ProblemError(HTTPStatus.UNAUTHORIZED, _rejection(services))
     record(request, user.name, "login", {})
     return _session(login, token)
 
@@ -92,7 +92,7 @@ def log_out(caller: Viewer, response: Response, services: AppServices) -> None:
     response.delete_cookie(COOKIE)
 
 
-def _refusal(services: AppServices) -> str:
+def _rejection(services: AppServices) -> str:
     if services.users.count() == 0:
         return "no user exists yet: create one with `sluicemq users add NAME`"
     return "name or password is wrong"

@@ -13,7 +13,7 @@ from admin.api.caller import Administrator, AppServices, Viewer
 from admin.api.path_names import PathName
 from admin.api.problems import ProblemError
 from identity.logins import Login
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.users import User
 
 MAX_TOKEN_DAYS = 3_650
@@ -25,7 +25,7 @@ class UserModel(BaseModel):
     """A user."""
 
     name: str
-    role: Role
+    role: UserRole
     created_at_ms: int
     """Unix time."""
 
@@ -39,14 +39,14 @@ class NewUser(BaseModel):
     """A user to be added."""
 
     name: str
-    role: Role
+    role: UserRole
     password: SecretStr
 
 
 class UserChange(BaseModel):
     """Changes to a user. Omitted fields are unchanged."""
 
-    role: Role | None = None
+    role: UserRole | None = None
     password: SecretStr | None = None
 
 
@@ -135,7 +135,7 @@ def change_own_password(
 @router.get("/tokens")
 def list_tokens(caller: Viewer, services: AppServices) -> list[TokenModel]:
     """List your API tokens. Administrators see those of all users."""
-    whose = None if caller.login.role is Role.ADMINISTRATOR else caller.user
+    whose = None if caller.login.role is UserRole.ADMINISTRATOR else caller.user
     return [TokenModel.of(login) for login in services.logins.list_tokens(whose)]
 
 
@@ -152,6 +152,6 @@ def make_token(given: NewToken, caller: Viewer, services: AppServices) -> MadeTo
 @router.delete("/tokens/{user}/{name}", status_code=HTTPStatus.NO_CONTENT)
 def remove_token(user: PathName, name: PathName, caller: Viewer, services: AppServices) -> None:
     """Revoke an API token. Only administrators can revoke another user's."""
-    if user != caller.user and caller.login.role is not Role.ADMINISTRATOR:
+    if user != caller.user and caller.login.role is not UserRole.ADMINISTRATOR:
         raise ProblemError(HTTPStatus.FORBIDDEN, "cannot revoke another user's token: ask an administrator")
     services.logins.remove_token(user, name)

@@ -6,7 +6,7 @@ from admin.console.listing import Cell, Column, Listing, paged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import assignments, moment
+from admin.formatting import assignments, timestamp
 
 
 @console_page("/audit", "Audit trail")
@@ -18,7 +18,7 @@ async def audit(view: View) -> None:
         "audit entries",
         paged(view, "/audit"),
         (
-            Column("When", lambda row: moment(row["at_ms"])),
+            Column("When", lambda row: timestamp(row["at_ms"])),
             Column("Who", lambda row: Cell(row["user"], note=f"{row['source']}, {row['address']}")),
             Column("Action", lambda row: Cell(row["action"], mono=True)),
             Column("Details", lambda row: Cell(assignments(row["details"]), mono=True)),

@@ -12,7 +12,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, paged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, counted, moment
+from admin.formatting import ago, counted, timestamp
 from contracts.wall_clock import epoch_ms
 
 SUBJECTS = {"client-id": "Client ID", "username": "User name", "address": "Address"}
@@ -111,7 +111,7 @@ def _until(row: Row) -> Cell:
     ends, now_ms = row["expires_at_ms"], epoch_ms()
     if ends is None:
         return Cell("never")
-    return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=moment(ends))
+    return Cell("expired", tone="quiet") if ends <= now_ms else Cell(ago(ends, now_ms), hint=timestamp(ends))
 
 
 @console_page("/unauthorized", "Unauthorized clients")
@@ -151,7 +151,7 @@ async def unauthorized(view: View) -> None:
             Column("Reason", lambda row: row["reason"]),
             Column(
                 "Last attempt",
-                lambda row: Cell(ago(row["at_ms"], epoch_ms()), hint=moment(row["at_ms"])),
+                lambda row: Cell(ago(row["at_ms"], epoch_ms()), hint=timestamp(row["at_ms"])),
             ),
             Column("Attempts", lambda row: f"{row['attempts']:,}", number=True),
         ),

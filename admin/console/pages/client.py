@@ -15,7 +15,7 @@ from admin.console.pages.clients import STATES
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, heading, page_head
-from admin.formatting import counted, duration, moment
+from admin.formatting import counted, duration, timestamp
 
 REFRESH_SECONDS = 5.0
 _STORED_PROVIDERS = ("basic", "scram", "x509")
@@ -89,8 +89,8 @@ def _connection(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Credentials", _credentials(found["credentials"])),
         ("Protocol", f"MQTT {found['protocol_name']}"),
         ("Keep alive", duration(found["keep_alive"]) if found["keep_alive"] else "off"),
-        ("Connected", moment(found["connected_at_ms"])),
-        ("Disconnected", "" if found["is_connected"] else moment(found["disconnected_at_ms"])),
+        ("Connected", timestamp(found["connected_at_ms"])),
+        ("Disconnected", "" if found["is_connected"] else timestamp(found["disconnected_at_ms"])),
     ]
 
 
@@ -111,7 +111,7 @@ def _session(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     content: list[tuple[str, Cell | str]] = [
         ("Type", found["client_type"].capitalize()),
         ("Session expiry", kept),
-        ("Expires", moment(found["expires_at_ms"])),
+        ("Expires", timestamp(found["expires_at_ms"])),
         ("Clean start", "yes" if found["clean_start"] else "no"),
     ]
     messages = found["messages"]

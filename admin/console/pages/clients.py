@@ -12,7 +12,7 @@ from admin.console.pages.client_actions import clear_session, disconnect
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, moment
+from admin.formatting import ago, timestamp
 from contracts.wall_clock import epoch_ms
 
 STATES = {
@@ -96,4 +96,4 @@ def _since(row: Row) -> Cell:
     at_ms = row["connected_at_ms"] if row["is_connected"] else row["disconnected_at_ms"]
     if at_ms is None:
         return Cell("")
-    return Cell(ago(at_ms, epoch_ms()), hint=moment(at_ms))
+    return Cell(ago(at_ms, epoch_ms()), hint=timestamp(at_ms))

@@ -13,7 +13,7 @@ from admin.console.calls import ApiError
 from admin.console.fields import lines_field
 from admin.console.view import View, sentence
 from admin.console.widgets import notice
-from identity.csv_rows import MAX_IMPORT_BYTES
+from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from sluicemq.formats.text_files import MIB, TextFileError, decode_text
 
 Report = dict[str, Any]

@@ -9,7 +9,7 @@ from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import duration, moment, size
+from admin.formatting import duration, size, timestamp
 from contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
@@ -40,4 +40,4 @@ async def delayed(view: View) -> None:
 
 def _due(row: Row) -> Cell:
     seconds = (row["due_at_ms"] - epoch_ms()) / 1000
-    return Cell(f"in {duration(seconds)}" if seconds >= 1 else "now", note=moment(row["due_at_ms"]))
+    return Cell(f"in {duration(seconds)}" if seconds >= 1 else "now", note=timestamp(row["due_at_ms"]))

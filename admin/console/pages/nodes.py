@@ -16,7 +16,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
-from admin.formatting import ago, counted, duration, listed, moment, node_kind, rate, size
+from admin.formatting import ago, counted, duration, listed, node_kind, rate, size, timestamp
 from contracts.state_record import COORDINATOR, EDGE
 from contracts.wall_clock import epoch_ms
 from sluicemq.kafka.timeouts import SLOW_SECONDS
@@ -49,7 +49,7 @@ async def nodes(view: View) -> None:
         fields: list[ui.number] = []
 
         def fill() -> None:
-            ui.label("It refuses new clients and disconnects the others, which publishes their wills.")
+            ui.label("It rejects new clients and disconnects the others, which publishes their wills.")
             fields.append(number_field("Clients per second", 100, low=1))
 
         async def submit() -> None:
@@ -202,7 +202,7 @@ def _details(found: dict[str, Any]) -> list[tuple[str, Cell | str]]:
         ("Link", _link(found)),
         ("Kafka round trip", _round_trip(found)),
         ("Version", found["version"]),
-        ("Started", moment(found["started_at_ms"])),
+        ("Started", timestamp(found["started_at_ms"])),
         ("CPU", f"{found['cpu_percent']:.1f} % of one core"),
         ("Memory", size(found["memory_bytes"]) if found["memory_bytes"] else ""),
     ]

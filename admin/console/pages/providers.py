@@ -13,7 +13,7 @@ from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import heading, notice, page_head
 from admin.formatting import listed
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.settings import ENVIRONMENT
 
 
@@ -58,7 +58,7 @@ class _Order:
         for node in self._nodes:
             if node["error"]:
                 notice(f"{node['node']}: {sentence(node['error'])}", "bad")
-        may = self._view.may(Role.ADMINISTRATOR)
+        may = self._view.may(UserRole.ADMINISTRATOR)
         listing = Listing(
             self._view,
             "providers",

@@ -11,7 +11,7 @@ from admin.console.pages.client_subscriptions import QOS
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import notice, page_head
-from admin.formatting import moment
+from admin.formatting import timestamp
 
 
 @console_page("/publish", "Publish")
@@ -33,9 +33,11 @@ async def publish(view: View) -> None:
             result.clear()
             with result:
                 if done["is_published"]:
-                    notice(f"Published on {done['topic']} at {moment(done['due_at_ms'])}.", "good")
+                    notice(f"Published on {done['topic']} at {timestamp(done['due_at_ms'])}.", "good")
                 else:
-                    notice(f"It will be published on {done['topic']} at {moment(done['due_at_ms'])}.", "good")
+                    notice(
+                        f"It will be published on {done['topic']} at {timestamp(done['due_at_ms'])}.", "good"
+                    )
 
     form.on("submit.prevent", send)
 

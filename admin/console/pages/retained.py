@@ -14,7 +14,7 @@ from admin.console.pages.clients import client_cell
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import facts, page_head
-from admin.formatting import ago, moment, size
+from admin.formatting import ago, size, timestamp
 from contracts.wall_clock import epoch_ms
 
 _MAX_PAYLOAD_CHARS = 20_000
@@ -62,7 +62,7 @@ async def retained(view: View) -> None:
             Column("QoS", lambda row: str(row["qos"])),
             Column("Published", _published, sort="published_at_ms"),
             Column("Publisher", lambda row: client_cell(row["client_id"]) if row["client_id"] else ""),
-            Column("Expires", lambda row: moment(row["expires_at_ms"])),
+            Column("Expires", lambda row: timestamp(row["expires_at_ms"])),
         ),
         (Action("Read", read), *((Action("Delete", delete, danger=True),) if view.may_change else ())),
         empty="No retained messages.",
@@ -77,7 +77,7 @@ async def retained(view: View) -> None:
 
 
 def _published(row: Row) -> Cell:
-    return Cell(ago(row["published_at_ms"], epoch_ms()), hint=moment(row["published_at_ms"]))
+    return Cell(ago(row["published_at_ms"], epoch_ms()), hint=timestamp(row["published_at_ms"]))
 
 
 def _show(message: dict[str, Any]) -> None:
@@ -107,9 +107,9 @@ def _properties(message: dict[str, Any]) -> list[tuple[str, Cell | str]]:
     items: list[tuple[str, Cell | str]] = [
         ("QoS", str(message["qos"])),
         ("Size", size(message["size"])),
-        ("Published", moment(message["published_at_ms"])),
+        ("Published", timestamp(message["published_at_ms"])),
         ("Publisher", client_cell(message["client_id"]) if message["client_id"] else ""),
-        ("Expires", moment(message["expires_at_ms"])),
+        ("Expires", timestamp(message["expires_at_ms"])),
         ("Content type", properties["content_type"] or ""),
         ("Response topic", Cell(properties["response_topic"] or "", mono=True)),
         ("Correlation data", Cell(properties["correlation_data"] or "", mono=True)),

@@ -13,7 +13,7 @@ from admin.console.pages.overview import router_state
 from admin.console.shell import console_page
 from admin.console.view import View, sentence
 from admin.console.widgets import facts, heading, notice, page_head
-from admin.formatting import ago, counted, duration, listed, moment
+from admin.formatting import ago, counted, duration, listed, timestamp
 from contracts.wall_clock import epoch_ms
 
 REFRESH_SECONDS = 5.0
@@ -99,7 +99,7 @@ def _show_router(found: dict[str, Any]) -> None:
                     ("Trigger", found["trigger"] or ""),
                     ("Filter shapes", "" if found["shapes"] is None else str(found["shapes"])),
                     ("Version", found["version"] or ""),
-                    ("Started", moment(found["started_at_ms"])),
+                    ("Started", timestamp(found["started_at_ms"])),
                     ("Quarantined topics", listed([str(one) for one in found["quarantine"]])),
                     ("Missing Kafka topics", listed([str(one) for one in found["missing"]])),
                 ]

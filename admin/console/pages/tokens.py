@@ -11,7 +11,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import ago, moment
+from admin.formatting import ago, timestamp
 from contracts.wall_clock import epoch_ms
 
 MAX_TOKEN_DAYS = 3_650
@@ -61,7 +61,7 @@ async def tokens(view: View) -> None:
         (
             Column("Name", lambda row: row["name"]),
             Column("User", lambda row: row["user"]),
-            Column("Created", lambda row: moment(row["created_at_ms"])),
+            Column("Created", lambda row: timestamp(row["created_at_ms"])),
             Column("Expires", _ends),
         ),
         (Action("Remove", remove, danger=True),),
@@ -75,7 +75,7 @@ def _ends(row: Row) -> Cell:
     now_ms = epoch_ms()
     if row["expires_at_ms"] <= now_ms:
         return Cell("expired", tone="quiet")
-    return Cell(ago(row["expires_at_ms"], now_ms), hint=moment(row["expires_at_ms"]))
+    return Cell(ago(row["expires_at_ms"], now_ms), hint=timestamp(row["expires_at_ms"]))
 
 
 def _show(name: str, token: str) -> None:

@@ -11,7 +11,7 @@ from admin.console.listing import Cell, Column, Listing, Row, from_rows
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import notice, page_head
-from admin.formatting import counted, moment
+from admin.formatting import counted, timestamp
 
 REFRESH_SECONDS = 1.0
 _DURATIONS = {"60": "1 minute", "300": "5 minutes", "3600": "1 hour"}
@@ -90,7 +90,7 @@ def _message(row: Row) -> Cell | str:
     if not (message := row.get("message")):
         return ""
     more = f", {counted(message['more_steps'], 'step')} not shown" if message["more_steps"] else ""
-    return Cell(message["topic"], mono=True, note=f"{moment(message['at_ms'])}{more}")
+    return Cell(message["topic"], mono=True, note=f"{timestamp(message['at_ms'])}{more}")
 
 
 def _step(name: str) -> str:

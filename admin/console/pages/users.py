@@ -11,7 +11,7 @@ from admin.console.listing import Action, Cell, Column, Listing, Row, unpaged
 from admin.console.shell import console_page
 from admin.console.view import View
 from admin.console.widgets import page_head
-from admin.formatting import moment
+from admin.formatting import timestamp
 
 ROLES = {
     "viewer": "Viewer: read-only",
@@ -81,7 +81,7 @@ async def users(view: View) -> None:
                 lambda row: Cell(row["name"], note="you" if row["name"] == view.session.user else None),
             ),
             Column("Role", lambda row: row["role"].capitalize()),
-            Column("Created", lambda row: moment(row["created_at_ms"])),
+            Column("Created", lambda row: timestamp(row["created_at_ms"])),
         ),
         (Action("Change", change), Action("Remove", remove, danger=True)),
         empty="No users.",

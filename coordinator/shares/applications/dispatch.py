@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from contracts import publish_record
-from contracts.application_shares import EntityMarks, is_of_application_share
+from contracts.application_shares import GroupDeduplication, is_of_application_share
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import Origin
@@ -54,7 +54,7 @@ class GroupPartition:
     source: int
     next_offset: int = 0
     """Everything before this offset is dispatched."""
-    marks: EntityMarks = field(default_factory=EntityMarks)
+    deduplication: GroupDeduplication = field(default_factory=GroupDeduplication)
     unreadable: int = 0
     """The number of invalid records."""
     group: str = ""
@@ -74,7 +74,7 @@ class GroupPartition:
         if is_of_application_share(route.partition):  # a member has returned it
             if route.filter != self.group:
                 return None
-        elif self.marks.is_repeat(route.partition, route.offset):
+        elif self.deduplication.is_repeat(route.partition, route.offset):
             return None
         origin = Origin(record.client_id, route.topic, record.node)
         return GroupMessage(self.source, offset, record.qos, value or b"", headers, origin)

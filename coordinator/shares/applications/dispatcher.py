@@ -11,8 +11,10 @@ import logging
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
 
+from typing_extensions import override
+
 from contracts import shared_record
-from contracts.application_shares import EntityMarks, consumer_group, share_target, source_of
+from contracts.application_shares import GroupDeduplication, consumer_group, share_target, source_of
 from contracts.kafka_topics import KafkaTopics
 from coordinator.context import CoordinatorContext
 from coordinator.node_topics import node_topic
@@ -25,7 +27,7 @@ from kafkaio import (
     TopicPartition,
 )
 from kafkaio.clients import new_admin
-from kafkaio.groups.role import GroupBatch, GroupSpec, Role, Takeover
+from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
@@ -39,7 +41,7 @@ log = logging.getLogger(__name__)
 _IDLE = 0.2  # seconds that a poll may wait; how soon the partitions are free for other nodes depends on it
 
 
-class GroupDispatcher(Role[GroupPartition]):
+class GroupDispatcher(GroupRole[GroupPartition]):
     """For one group; it runs until its worker is stopped."""
 
     def __init__(
@@ -73,20 +75,20 @@ class GroupDispatcher(Role[GroupPartition]):
         )
         self.worker.start()
 
+    @override
     def load(self, takeover: Takeover) -> GroupPartition:
-        """See `Role`."""
         number, committed = takeover.partition, takeover.committed
         begin = takeover.resume_offset(committed.offset, may_replay=True)
         source = source_of(_topic_id(self._context.kafka, self._topic), self._share.group, number)
-        return GroupPartition(number, source, begin, _marks(committed.metadata), group=self._name)
+        return GroupPartition(number, source, begin, _deduplication(committed.metadata), group=self._name)
 
+    @override
     def idle_seconds(self, states: Collection[GroupPartition]) -> float:
-        """See `Role`."""
         del states
         return _IDLE
 
+    @override
     def process(self, batch: GroupBatch[GroupPartition]) -> None:
-        """See `Role`."""
         if not batch.records:
             return
         partitions = [batch.states[number] for number in batch.records]
@@ -101,7 +103,7 @@ class GroupDispatcher(Role[GroupPartition]):
                 for message in _take(partition, batch.records[partition.number])
             ]
             offsets = [
-                TopicPartition(self._topic, one.number, one.next_offset, one.marks.to_text())
+                TopicPartition(self._topic, one.number, one.next_offset, one.deduplication.to_text())
                 for one in partitions
             ]
 
@@ -164,9 +166,9 @@ def _topic_id(kafka: Kafka, topic: str) -> str:
     return str(found[topic].result().topic_id)
 
 
-def _marks(metadata: str | None) -> EntityMarks:
+def _deduplication(metadata: str | None) -> GroupDeduplication:
     try:
-        return EntityMarks.from_text(metadata or "")
+        return GroupDeduplication.from_text(metadata or "")
     except RecordError as error:
         log.warning("Cannot read the deduplication offsets: %s", error)
-        return EntityMarks()
+        return GroupDeduplication()

@@ -13,7 +13,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: spark-kubernetes-driver
-      image: sluicemq-spark:0.1.0
+      image: sluicemq-spark:0.2.0
       securityContext:
         allowPrivilegeEscalation: false
         capabilities:

@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.1.0
+          image: sluicemq-spark:0.2.0
           command:
             - sluicemq
             - submit
@@ -108,7 +108,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.1.0
+          image: sluicemq-spark:0.2.0
           command:
             - sluicemq
             - submit
@@ -189,7 +189,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.1.0
+          image: sluicemq-spark:0.2.0
           command:
             - sluicemq
             - submit
@@ -282,7 +282,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: driver
-          image: sluicemq-spark:0.1.0
+          image: sluicemq-spark:0.2.0
           command:
             - sluicemq
             - submit

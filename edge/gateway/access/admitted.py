@@ -18,7 +18,7 @@ class Admitted:
     """Maps each authenticated connection to its identity."""
 
     def __init__(self, drop_denied: Callable[[Connection], None]) -> None:
-        """Args: `drop_denied` ends the subscriptions that a connection's permissions no longer allow."""
+        """`drop_denied` ends the subscriptions that a connection's permissions no longer allow."""
         self.needs_recheck = False
         """Whether a connection was accepted on data that may have changed since it was read."""
         self._drop_denied = drop_denied
@@ -66,7 +66,7 @@ class Admitted:
         if connection.core.state is State.CONNECTED:
             connection.disconnect(reason)
         else:
-            connection.refuse(reason)
+            connection.reject(reason)
 
     def close(self) -> None:
         """Cancel the expiry timers."""

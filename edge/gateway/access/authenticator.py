@@ -79,7 +79,7 @@ class Authenticator:
         attempt = _attempt(connection, packet)
         chain = self._chain
         if self._is_closed:
-            connection.refuse(ReasonCode.SERVER_SHUTTING_DOWN)
+            connection.reject(ReasonCode.SERVER_SHUTTING_DOWN)
             return
         if self._is_blocked(connection, attempt):
             return
@@ -89,7 +89,7 @@ class Authenticator:
             self._entry.accept(connection, event)
             return
         if len(self._pending) >= self._entry.most_at_a_time:
-            self._refuse(
+            self._reject(
                 connection, attempt, ReasonCode.SERVER_UNAVAILABLE, "too many pending authentications"
             )
             return
@@ -118,7 +118,7 @@ class Authenticator:
         self._is_closed = True
         tasks = list(self._pending.values())
         for connection in list(self._pending):
-            connection.refuse(ReasonCode.SERVER_SHUTTING_DOWN)
+            connection.reject(ReasonCode.SERVER_SHUTTING_DOWN)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -141,10 +141,10 @@ class Authenticator:
             return
         if isinstance(answer, Failure):
             has_method = event.packet.properties.authentication_method is not None
-            self._refuse(connection, attempt, reason_of(answer, attempt, has_method), answer.reason)
+            self._reject(connection, attempt, reason_of(answer, attempt, has_method), answer.reason)
             return
         if connection in self._overtaken:
-            connection.refuse(ReasonCode.SESSION_TAKEN_OVER)
+            connection.reject(ReasonCode.SESSION_TAKEN_OVER)
             return
         self._overtake(connection)
         self._accept(connection, event, attempt, answer, is_stale=revision != self.revision)
@@ -166,7 +166,7 @@ class Authenticator:
         data = packet.properties.authentication_data
         answer = await self.enhanced.begin(connection, method, data, attempt)
         if answer is None:
-            self._refuse(
+            self._reject(
                 connection, attempt, ReasonCode.BAD_AUTHENTICATION_METHOD, "unsupported authentication method"
             )  # [MQTT-4.12.0-1]
         elif isinstance(answer, Proven):
@@ -209,7 +209,7 @@ class Authenticator:
         if not arrivals:
             del self._arrivals[connection.client_id]
         if not task.cancelled() and (error := task.exception()) is not None:
-            connection.refuse(ReasonCode.UNSPECIFIED_ERROR)
+            connection.reject(ReasonCode.UNSPECIFIED_ERROR)
             log.error("Authentication failed unexpectedly", exc_info=error)
 
     def _is_blocked(self, connection: Connection, attempt: ConnectAttempt) -> bool:
@@ -218,15 +218,15 @@ class Authenticator:
             return False
         block = self.blocked.find(attempt.client_id, attempt.username, attempt.address or "", epoch_ms())
         if block is not None:
-            self._refuse(connection, attempt, ReasonCode.BANNED, f"blocked by {block.subject}")
+            self._reject(connection, attempt, ReasonCode.BANNED, f"blocked by {block.subject}")
         return block is not None
 
-    def _refuse(self, connection: Connection, attempt: ConnectAttempt, reason: ReasonCode, why: str) -> None:
+    def _reject(self, connection: Connection, attempt: ConnectAttempt, reason: ReasonCode, why: str) -> None:
         self._entry.counters.refused += 1
         self._entry.counters.unauthorized += 1
         if self._entry.rejected is not None:
             self._entry.rejected.note(attempt.client_id, attempt.address or "", attempt.username, why)
-        connection.refuse(reason)
+        connection.reject(reason)
 
 
 async def _close_after(chain: Chain, pending: Collection[asyncio.Task[None]]) -> None:

@@ -50,7 +50,7 @@ class RetriedAccess:
 
     @property
     def in_force(self) -> Authentication:
-        """See `Access`."""
+        """How clients are authenticated; unknown until the database has answered."""
         return _UNKNOWN if self._access is None else self._access.in_force
 
     @property
@@ -74,25 +74,25 @@ class RetriedAccess:
             raise self._error
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
-        """See `Access`."""
+        """Authenticate a client, or reject it while the database is unavailable."""
         if self._access is None:
             self._counters.refused += 1
-            connection.refuse(ReasonCode.SERVER_UNAVAILABLE)
+            connection.reject(ReasonCode.SERVER_UNAVAILABLE)
         else:
             self._access.connect(connection, event)
 
     def auth_received(self, connection: Connection, event: AuthReceived) -> None:
-        """See `Access`."""
+        """Continue an enhanced authentication."""
         if self._access is not None:
             self._access.auth_received(connection, event)
 
     def ended(self, connection: Connection) -> None:
-        """See `Access`."""
+        """Forget a connection."""
         if self._access is not None:
             self._access.ended(connection)
 
     async def close(self) -> None:
-        """See `Access`."""
+        """Stop trying to open the database, and close it."""
         if self._opening is not None:
             self._opening.cancel()
         if self._access is not None:

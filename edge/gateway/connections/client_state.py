@@ -4,15 +4,32 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from edge.gateway.connections.rate_limits import DeliveryLimit, RateLimit
 from edge.gateway.connections.session_handle import SessionHandle
 from sluicemq.formats.headers import Headers
 
 if TYPE_CHECKING:
+    from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions
+
+
+class SessionFeed(Protocol):
+    """Delivers to one connection of a persistent session."""
+
+    def completed(self, event: DeliveryCompleted) -> None:
+        """Handle the end of a delivery."""
+
+    def received(self, event: DeliveryReceived) -> None:
+        """Record a PUBREC, then release."""
+
+    def pump(self) -> None:
+        """Send as much as the window allows."""
+
+    def progress(self, end: int = 0) -> int | None:
+        """The offset in the log that it has reached; None once its backlog and all before `end` are sent."""
 
 
 class ClientState:
@@ -23,16 +40,16 @@ class ClientState:
         "client_id",
         "client_type",
         "credentials",
-        "feed_progress",
+        "feed",
         "handle",
         "has_published",
         "headers",
         "held_bytes",
         "id",
         "incoming",
-        "is_given_up",
-        "is_kept",
-        "is_will_left",
+        "is_fenced",
+        "is_persistent",
+        "is_will_triggered",
         "keep_alive",
         "outflow",
         "permissions",
@@ -73,13 +90,13 @@ class ClientState:
         """The server's last enhanced authentication data, for the CONNACK."""
         self.handle: SessionHandle | None = None
         """Set once it requests a session."""
-        self.is_kept = False
+        self.is_persistent = False
         """Whether its session is persistent, so that QoS 1 and 2 messages arrive through a log."""
-        self.feed_progress: Callable[[int], int | None] | None = None
-        """Given an offset in that log, the one that its feed has reached; None if the feed has passed the offset."""
-        self.is_given_up = False
-        """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes and its will are then withdrawn."""
-        self.is_will_left = False
+        self.feed: SessionFeed | None = None
+        """Delivers from that log, from just before CONNACK to the end of the connection."""
+        self.is_fenced = False
+        """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes are then withdrawn."""
+        self.is_will_triggered = False
         """Whether the session owner must publish its will."""
         self.settled: Callable[[], None] | None = None
         """Called when none of its publishes waits for Kafka any more."""

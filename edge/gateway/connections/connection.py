@@ -357,7 +357,7 @@ class Connection(ClientState, asyncio.Protocol):
             self._budget.charge(self, unsent.droppable_bytes if unsent else 0)
 
     def drop_unsent(self) -> int:
-        """See `SlowReader`."""
+        """Drop the unsent QoS 0 messages, to free the node's budget."""
         self.is_slow = True
         return self._unsent.drop_qos0() if self._unsent else 0
 
@@ -438,9 +438,9 @@ class Connection(ClientState, asyncio.Protocol):
         """The cluster has granted the session of a client that was accepted provisionally."""
         self._handler.registered(self)
 
-    def refuse(self, reason: ReasonCode) -> None:
+    def reject(self, reason: ReasonCode) -> None:
         """Reject a pending CONNECT."""
-        self.core.refuse(reason)
+        self.core.reject(reason)
         self.react()
 
     def disconnect_soon(self, reason: ReasonCode) -> None:
@@ -544,13 +544,14 @@ class Connection(ClientState, asyncio.Protocol):
     def _delivery_completed(self, event: DeliveryCompleted) -> None:
         if self.tracer is not None:
             self.tracer.completed(self, event)
-        if self.is_kept:
-            self._handler.delivery_completed(self, event)
+        if self.feed is not None:
+            self.feed.completed(event)
         if self.wants_more is not None:
             self.wants_more()
 
     def _delivery_received(self, event: DeliveryReceived) -> None:
-        self._handler.delivery_received(self, event)
+        if self.feed is not None:
+            self.feed.received(event)
 
     def _release_received(self, event: ReleaseReceived) -> None:
         self._handler.release_received(self, event)
@@ -558,7 +559,7 @@ class Connection(ClientState, asyncio.Protocol):
     def _ended(self, event: ConnectionEnded) -> None:
         if self._initial is not None:
             self._initial.close()
-        self._initial = self.feed_progress = None
+        self._initial = self.feed = None
         self._cancel_stall_timer()
         if self._drain_timer is not None:
             self._drain_timer.cancel()

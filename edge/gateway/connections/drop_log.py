@@ -15,7 +15,7 @@ class DropLog:
     """For one cause, and all clients."""
 
     def __init__(self, cause: str) -> None:
-        """Args: `cause` completes the line, with the remedy."""
+        """`cause` completes the line, with the remedy."""
         self._cause = cause
         self._count = 0
         self._next_at = -math.inf

@@ -8,8 +8,6 @@ from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
     ConnectReceived,
-    DeliveryCompleted,
-    DeliveryReceived,
     ReleaseReceived,
     SubscribeReceived,
     UnsubscribeReceived,
@@ -57,12 +55,6 @@ class Handler(Protocol[ConnectionT]):
 
     def unsubscribe_received(self, connection: ConnectionT, event: UnsubscribeReceived) -> None:
         """Handle an UNSUBSCRIBE, and confirm it once it is durable."""
-
-    def delivery_completed(self, connection: ConnectionT, event: DeliveryCompleted) -> None:
-        """A QoS 1 or 2 delivery of a persistent session is complete."""
-
-    def delivery_received(self, connection: ConnectionT, event: DeliveryReceived) -> None:
-        """Record a persistent session's PUBREC, then release."""
 
     def release_received(self, connection: ConnectionT, event: ReleaseReceived) -> None:
         """Record a persistent session's PUBREL, then confirm."""

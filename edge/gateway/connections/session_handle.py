@@ -1,16 +1,12 @@
 """A connection's claim on its session.
 
-    HELD ──► ASKING ──► CONNECTED ──► ENDING ──► OVER
-                                        │ ▲
-                                        ▼ │
-                                     LINGERING
+    HELD ──► REQUESTED ──► CONNECTED ──► ENDING ──► OVER
 
 The owner receives `ConnectionEnded` after ENDING, so the client's next connection follows all writes of this one.
 """
 
 from __future__ import annotations
 
-import asyncio
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -34,14 +30,24 @@ class Phase(Enum):
 
     HELD = auto()
     """Waits for an older connection of the same client on this node to end, or for a spooling edge's link."""
-    ASKING = auto()
+    REQUESTED = auto()
     """Waits for the session owner's answer."""
     CONNECTED = auto()
     ENDING = auto()
     """Waits until the connection's writes are durable."""
-    LINGERING = auto()
-    """Waits for the will delay; never on a remote edge."""
     OVER = auto()
+
+
+_NEXT: dict[Phase, tuple[Phase, ...]] = {
+    Phase.HELD: (Phase.REQUESTED, Phase.OVER),  # OVER: it was rejected, or closed while the edge was offline
+    Phase.REQUESTED: (Phase.CONNECTED, Phase.OVER),  # OVER: likewise, or the edge's lease has expired
+    Phase.CONNECTED: (
+        Phase.ENDING,
+        Phase.OVER,
+    ),  # OVER: a spooling edge registers it again, with a new handle
+    Phase.ENDING: (Phase.OVER,),
+    Phase.OVER: (),
+}
 
 
 @dataclass(slots=True, eq=False)
@@ -65,6 +71,7 @@ class SessionHandle:
     id: str = field(default_factory=new_connection_id)
     """The connection id, unique in the cluster."""
     phase: Phase = Phase.HELD
+    """Change it with `enter`."""
     connected_at: float = field(default_factory=time.monotonic)
     is_provisional: bool = False
     """Whether the client has its CONNACK although its session is not resumed yet; only on a spooling edge."""
@@ -76,19 +83,19 @@ class SessionHandle:
     """Whether the will of an earlier connection may be published after what this one has spooled."""
     subscriptions: tuple[Subscription, ...] = ()
     """Of a grant whose last record has not arrived."""
-    sent: tuple[int, ...] = ()
-    """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic."""
+    sent: tuple[int, ...] | None = None
+    """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic. None while those of the
+    previous connection still apply."""
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""
-    is_unfed: bool = True
-    """Whether delivery of queued messages has not begun, so that the previous connection's `sent` still applies."""
-    unsettled: int = 0
-    """How many components still have writes in flight, while ENDING."""
-    linger: int = 0
-    """Seconds of will delay after ENDING."""
-    leaves_will: bool = False
-    """Whether a delayed will is left to the owner."""
-    timer: asyncio.TimerHandle | None = None
+    is_evicted: bool = False
+    """Whether this node ends the connection, as for a takeover, so that another may be waiting for the session."""
+
+    def enter(self, phase: Phase) -> None:
+        """Move to a phase that may follow the present one."""
+        if phase not in _NEXT[self.phase]:
+            raise RuntimeError(f"a connection cannot go from {self.phase.name} to {phase.name}")
+        self.phase = phase
 
     def prolong(self, expiry: int) -> None:
         """Apply the session expiry of a DISCONNECT."""

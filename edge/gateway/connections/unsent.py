@@ -11,7 +11,7 @@ from typing import Protocol
 
 from edge.gateway.connections.drop_log import DropLog
 from edge.mqtt.packets import Publish
-from edge.mqtt.primitives import Cursor
+from edge.mqtt.primitives import PacketCursor
 from edge.mqtt.protocol import PacketType, ProtocolVersion
 from edge.mqtt.reading import READERS
 from telemetry.counters import Counters
@@ -45,7 +45,7 @@ class UnsentFrames:
             elif frame[0] >> 4 != PacketType.PUBLISH:
                 kind = self._ANSWER
             elif frame[0] & 0b110:
-                header = Cursor(frame, 1)
+                header = PacketCursor(frame, 1)
                 kind, is_tail = self._MESSAGE, header.variable() > header.remaining
             else:
                 kind = self._MESSAGE if has_aliases and _defines_alias(frame) else self._DROPPABLE
@@ -82,7 +82,7 @@ class UnsentFrames:
 
 def _defines_alias(frame: bytes) -> bool:
     """Whether later packets depend on this MQTT 5 PUBLISH."""
-    body = Cursor(frame, 1)
+    body = PacketCursor(frame, 1)
     packet = READERS[PacketType.PUBLISH](frame[0], body.take(body.variable()), ProtocolVersion.V5)
     return isinstance(packet, Publish) and bool(packet.topic and packet.properties.topic_alias)
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from array import array
+from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 
@@ -16,11 +18,10 @@ from contracts.application_shares import is_of_application_share
 from contracts.probe_record import ProbeAnswer
 from contracts.publish_record import PublishRecord
 from contracts.routed_record import Route
-from contracts.shared_record import RecordHeaders, decode_member, is_group
+from contracts.shared_record import RESERVED, STABLE_SOURCES, RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.delivery.share_repeats import ShareRepeats
 from edge.gateway.delivery.share_returner import SharedRecord
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
@@ -40,6 +41,40 @@ from telemetry.counters import Counters
 log = logging.getLogger(__name__)
 
 _ACCEPTED = (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED)
+_SOURCES = 1_024  # a partition of `tbmq.msg.shared` has one at a time
+_OFFSETS = range(1 << 63)
+
+
+class ShareRepeats:
+    """Recognizes the records of the shared downlink that a dispatcher's successor writes again.
+
+    It keeps the latest offsets of each stable source: at least as many as a successor repeats, in at most 800 kB. The
+    highest offset would not do: a lower one may be new here, if its first write went to another node and failed.
+    """
+
+    def __init__(self) -> None:
+        self._taken: dict[int, array[int]] = {}
+
+    def is_repeat(self, source: int, offset: int) -> bool:
+        """Note a record's id; returns whether this node has had it."""
+        taken = self._taken.get(source)
+        if taken is None:
+            if source not in STABLE_SOURCES:
+                return False
+            if len(self._taken) == _SOURCES:
+                del self._taken[next(iter(self._taken))]
+            taken = self._taken[source] = array("q", [-1])
+        if offset not in _OFFSETS:
+            return False
+        if offset > taken[-1]:
+            taken.append(offset)
+        elif taken[index := bisect_left(taken, offset)] == offset:
+            return True
+        else:
+            taken.insert(index, offset)
+        if len(taken) > 2 * RESERVED:
+            del taken[:RESERVED]
+        return False
 
 
 class Fanout:
@@ -48,11 +83,11 @@ class Fanout:
     def __init__(
         self,
         local: LocalSubscriptions[Connection],
-        marks: DeduplicationOffsets,
+        deduplication: DeduplicationOffsets,
         counters: Counters,
         probe_answered: Callable[[ProbeAnswer], None],
         connected: Callable[[str], Connection | None],
-        give_back: Callable[[SharedRecord], None],
+        requeue: Callable[[SharedRecord], None],
         order: LiveOrder[Connection],
         tracing: Tracing,
     ) -> None:
@@ -60,21 +95,21 @@ class Fanout:
 
         Args:
             local: The subscriptions of this node's clients.
-            marks: Detects the router's duplicates.
+            deduplication: Detects the router's duplicates.
             counters: The node's.
             probe_answered: Receives the router's answers to probes.
             connected: Looks up a client's connection.
-            give_back: Takes a message for a share group member that has left.
+            requeue: Takes a message for a share group member that has left.
             order: Keeps retained and live messages from going backwards.
             tracing: The node's.
         """
         self._order = order
         self._connected = connected
-        self._give_back = give_back
+        self._requeue = requeue
         self._share_repeats = ShareRepeats()
         self._local = local
         self._overlaps: Overlaps[Connection] = Overlaps(local, attrgetter("client_id"))
-        self._marks = marks
+        self._deduplication = deduplication
         self._counters = counters
         self._probe_answered = probe_answered
         self._loop = asyncio.get_running_loop()
@@ -107,7 +142,7 @@ class Fanout:
     def _take(self, value: bytes | None, headers: Sequence[tuple[str, bytes | None]]) -> None:
         if probe_record.is_answer(headers):
             answer = probe_record.decode_answer(headers)
-            self._marks.routed(answer.source_partition, answer.source_offset)
+            self._deduplication.routed(answer.source_partition, answer.source_offset)
             self._order.reached(answer.source_partition, answer.source_offset)
             self._probe_answered(answer)
             return
@@ -117,13 +152,13 @@ class Fanout:
         if is_group(route.filter):
             self._take_shared(route, value, headers)
             return
-        self._marks.see(route.partition, route.offset)
+        self._deduplication.see(route.partition, route.offset)
         self._order.reached(route.partition, route.offset)
         holders = self._local.holders(route.filter)
         if not holders:
             counters.unwanted_records += 1
             return
-        if not self._marks.take(route.partition, route.offset, route.filter):
+        if not self._deduplication.take(route.partition, route.offset, route.filter):
             counters.repeated_records += 1
             return
         record = publish_record.decode(route.topic.encode(), value, headers)
@@ -176,12 +211,12 @@ class Fanout:
             connection is not None
             and subscription is not None
             # A member that has since reconnected with a persistent session is served from the log.
-            and not (connection.is_kept and min(record.qos, subscription.qos))
+            and not (connection.is_persistent and min(record.qos, subscription.qos))
         ):
             message = outgoing_message(record, self._now, shared)
             self._deliver(connection, subscription, record, message, ())
         elif record.qos and not is_of_application_share(route.partition):
-            self._give_back(shared)
+            self._requeue(shared)
         else:
             self._counters.unwanted_records += 1
 
@@ -197,7 +232,7 @@ class Fanout:
         if subscription.no_local and connection.client_id == record.client_id:
             return  # [MQTT-3.8.3-3]
         qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call
-        if qos and connection.is_kept:
+        if qos and connection.is_persistent:
             return  # the session's log delivers it
         if not qos and connection.outflow is not None and connection.core.withholds(record.topic):
             if self._tracer is not None:

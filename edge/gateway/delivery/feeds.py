@@ -6,34 +6,21 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import partial
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
 
 from contracts.link.subscriptions import CheckGroup
 from contracts.persisted_record import Message
+from edge.gateway.connections.client_state import SessionFeed
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.local import LocalSubscriptions
-from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from sluicemq.kafka.timeouts import round_trip
 
 _SCAN_TIMEOUT = 5.0  # seconds without progress; the client's next connection to this node waits for the scan
 _SCAN_ROUND_TRIPS = 20  # by which a slow Kafka extends that
-
-
-class SessionFeed(Protocol):
-    """Delivers to one connection of a persistent session."""
-
-    def completed(self, event: DeliveryCompleted) -> None:
-        """Handle the end of a delivery."""
-
-    def received(self, event: DeliveryReceived) -> None:
-        """Handle PUBREC."""
-
-    def pump(self) -> None:
-        """Send as much as the window allows."""
 
 
 FeedT = TypeVar("FeedT", bound=SessionFeed)
@@ -53,16 +40,6 @@ class Feeds(ABC, Generic[FeedT]):
         self._releasing: set[asyncio.Task[None]] = set()
         local.on_group_left(self._group_left)
 
-    def completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """Handle the end of any delivery."""
-        if (feed := self._feeds.get(connection)) is not None:
-            feed.completed(event)
-
-    def received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """Handle PUBREC."""
-        if (feed := self._feeds.get(connection)) is not None:
-            feed.received(event)
-
     def pump(self, connection: Connection) -> None:
         """Send as much as the window allows."""
         if (feed := self._feeds.get(connection)) is not None:
@@ -74,7 +51,7 @@ class Feeds(ABC, Generic[FeedT]):
         The groups' dispatchers must know by now that it has left.
         """
         member = self._members.pop(connection, None)
-        if member is None or not member[1].has_work or connection.is_given_up:
+        if member is None or not member[1].has_work or connection.is_fenced:
             done()
             return
         task = self._loop.create_task(self._release(connection, *member, done))

@@ -1,4 +1,4 @@
-"""Resumes a granted session before CONNACK, and passes a connection's delivery events to its feed."""
+"""Resumes a granted session before CONNACK, and detaches it when the connection ends."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ from edge.gateway.delivery.applications.feed import Start
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
-from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.inflight import Inbound, Session
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
@@ -32,7 +31,7 @@ class PersistentSessions:
         returning: ShareReturner,
         limits: ServerLimits,
     ) -> None:
-        """Args: `devices` is None if the cluster has no store."""
+        """`devices` is None if the cluster has no store."""
         self._link, self._subscribing, self._returning, self._limits = link, subscribing, returning, limits
         self._devices, self._applications = devices, applications
 
@@ -62,14 +61,14 @@ class PersistentSessions:
             query = RecoverExchanges(granted.client_id, granted.inbound)
             self._link.ask(query, lambda answer: recovered(answer.exchanges))
 
-    def leave(self, connection: Connection, is_kept: bool, done: Callable[[], None]) -> None:
+    def leave(self, connection: Connection, is_persistent: bool, done: Callable[[], None]) -> None:
         """Stop serving a connection's subscriptions, remove them unless the session persists, and call back.
 
         By then, its share groups have got back what it was not sent.
         """
 
         def left() -> None:
-            if not is_kept:
+            if not is_persistent:
                 self._returning.leave(connection)
                 done()
             elif (feeds := self._feeds(connection)) is not None:
@@ -77,7 +76,7 @@ class PersistentSessions:
             else:
                 done()
 
-        self._subscribing.leave(connection, is_kept, left)
+        self._subscribing.leave(connection, is_persistent, left)
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> Sequence[int] | None:
         """Stop a connection's feed, and call back when its acknowledgements are written.
@@ -90,21 +89,6 @@ class PersistentSessions:
             settled()
             return None
         return feeds.detach(connection, settled)
-
-    def completed(self, connection: Connection, event: DeliveryCompleted) -> None:
-        """Handle the end of any delivery."""
-        if (feeds := self._feeds(connection)) is not None:
-            feeds.completed(connection, event)
-
-    def received(self, connection: Connection, event: DeliveryReceived) -> None:
-        """Handle PUBREC."""
-        if (feeds := self._feeds(connection)) is not None:
-            feeds.received(connection, event)
-
-    def wake(self, connection: Connection) -> None:
-        """Continue after a rate limit."""
-        if connection.is_kept and (feeds := self._feeds(connection)) is not None:
-            feeds.pump(connection)
 
     def _resume_device(
         self, devices: Devices, connection: Connection, granted: Granted, accept: Callable[[], None]
@@ -131,7 +115,7 @@ class PersistentSessions:
         self, connection: Connection, granted: Granted, then: Callable[[], None]
     ) -> None:
         if _is_open(connection):
-            connection.is_kept = True
+            connection.is_persistent = True
             self._subscribing.resume(connection, granted, lambda: then() if _is_open(connection) else None)
 
     def _inbound(self, exchanges: Sequence[InboundExchange]) -> Session | None:

@@ -30,7 +30,7 @@ class DeliveryPipeline:
         self,
         context: EdgeContext,
         local: LocalSubscriptions[Connection],
-        marks: DeduplicationOffsets,
+        deduplication: DeduplicationOffsets,
         tracing: Tracing,
         registry: ConnectionRegistry,
         session_events: SessionEvents,
@@ -41,16 +41,25 @@ class DeliveryPipeline:
         config, link, counters = context.config, context.link, context.counters
         returning = ShareReturner(link, counters)
         fanout = Fanout(
-            local, marks, counters, probe_answered, registry.connected, returning.give_back, order, tracing
+            local,
+            deduplication,
+            counters,
+            probe_answered,
+            registry.connected,
+            returning.requeue_record,
+            order,
+            tracing,
         )
         context.messages.follow(config.topics.downlink(config.node), fanout.take)
         context.messages.follow(config.topics.share_downlink(config.node), fanout.take)
-        devices = Devices(context, local, Streams(context, marks, tracing)) if context.has_store else None
-        self._applications = Applications(context, local, marks, session_events)
+        devices = (
+            Devices(context, local, Streams(context, deduplication, tracing)) if context.has_store else None
+        )
+        self._applications = Applications(context, local, deduplication, session_events)
         self.sessions = PersistentSessions(
             link, subscribing, devices, self._applications, returning, config.mqtt_limits
         )
-        self.rates = open_rates(config, self.sessions.wake)
+        self.rates = open_rates(config)
 
     async def stop(self) -> None:
         """Stop reading the APPLICATIONs' topics."""

@@ -105,9 +105,9 @@ class Requeuing:
         task, connection = self._loop.create_task(scan), self._connection
         self._active_at = unwanted_at = self._loop.time()
         try:
-            while not (await asyncio.wait([task], timeout=_TICK))[0] and not connection.is_given_up:
+            while not (await asyncio.wait([task], timeout=_TICK))[0] and not connection.is_fenced:
                 now = self._loop.time()
-                if connection.handle is None or not connection.handle.leaves_will:
+                if connection.handle is None or not connection.handle.is_evicted:
                     unwanted_at = now
                 if now - unwanted_at > _TAKEOVER_GRACE:
                     break
@@ -135,7 +135,7 @@ class Requeuing:
             return False
         if (is_member or message.offset < self.uncertain_end) and _QOS_1 not in message.headers:
             return False
-        if self._connection.is_given_up:  # the session may have another connection
+        if self._connection.is_fenced:  # the session may have another connection
             return False
         written = self.pending[message.offset] = self._returner.requeue(message)
         written.add_done_callback(partial(self._written, message))

@@ -17,7 +17,7 @@ class Resumption:
     __slots__ = ("_queued_end", "_subscriptions")
 
     def __init__(self, local: LocalSubscriptions[Subscriber], client: Subscriber, queued_end: int) -> None:
-        """Args: `queued_end` is an offset in the session's log; all records below it predate the connection."""
+        """`queued_end` is an offset in the session's log; all records below it predate the connection."""
         self._subscriptions = {filter: local.holders(filter)[client] for filter in local.filters(client)}
         self._queued_end = queued_end
 

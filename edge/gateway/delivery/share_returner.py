@@ -35,7 +35,7 @@ class ShareReturner:
             record = delivery.message.tag
             # QoS 2 that was sent must not go to another member [MQTT-4.8.2-5].
             if isinstance(record, SharedRecord) and (delivery.qos == 1 or not delivery.packet_id):
-                self.give_back(record)
+                self.requeue_record(record)
 
     def requeue(self, message: Message) -> asyncio.Future[bool]:
         """Return one message of a persistent session; the result says whether its group has it."""
@@ -46,10 +46,10 @@ class ShareReturner:
             self._link.ask(query, lambda answer: written.set_result(answer.is_written))
         else:
             record = SharedRecord(message.filter, message.value, message.headers)
-            self.give_back(record, lambda result: written.set_result(result.error is None))
+            self.requeue_record(record, lambda result: written.set_result(result.error is None))
         return written
 
-    def give_back(self, record: SharedRecord, done: Done | None = None) -> None:
+    def requeue_record(self, record: SharedRecord, done: Done | None = None) -> None:
         """Append one message to `tbmq.msg.shared`."""
         self._counters.shared_returned += 1
         headers = [(name, content or b"") for name, content in without_member(record.headers)]

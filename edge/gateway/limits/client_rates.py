@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from contracts.session_event import DEVICE
@@ -19,9 +19,7 @@ if TYPE_CHECKING:
 class ClientRates:
     """Limits belong to a client id, so reconnecting does not reset them."""
 
-    def __init__(self, settings: LimitSettings, wake: Callable[[Connection], None]) -> None:
-        """Args: `wake` resumes a connection's deliveries."""
-        self._wake = wake
+    def __init__(self, settings: LimitSettings) -> None:
         self._incoming = _keyed(settings.incoming_rate)
         self._outgoing = _keyed(settings.outgoing_rate)
         self._stored = _keyed(settings.stored_rate)
@@ -44,7 +42,7 @@ class ClientRates:
         if self._stored is not None and _is_persistent_device(connection):
             reliable = (*rates, self._stored.of(client_id, now))
         if reliable or total is not None:
-            connection.outflow = Outflow(connection, rates, reliable, total, self._wake)
+            connection.outflow = Outflow(connection, rates, reliable, total)
             connection.core.pace(connection.outflow)
 
     def ended(self, connection: Connection) -> None:
@@ -62,10 +60,12 @@ def _keyed(windows: Sequence[Window]) -> KeyedRates | None:
 
 
 def _is_persistent_device(connection: Connection) -> bool:
-    return connection.is_kept and connection.handle is not None and connection.handle.client_type == DEVICE
+    return (
+        connection.is_persistent and connection.handle is not None and connection.handle.client_type == DEVICE
+    )
 
 
-def open_rates(settings: LimitSettings, wake: Callable[[Connection], None]) -> ClientRates | None:
+def open_rates(settings: LimitSettings) -> ClientRates | None:
     """None if no message rate is limited."""
     windows = (settings.incoming_rate, settings.outgoing_rate, settings.stored_rate, settings.total_rate)
-    return ClientRates(settings, wake) if any(windows) else None
+    return ClientRates(settings) if any(windows) else None

@@ -15,7 +15,7 @@ class ConnectionRates:
     """Shared by all listeners of a node."""
 
     def __init__(self, all_together: Sequence[Window], of_address: Sequence[Window]) -> None:
-        """Args: no windows means no limit."""
+        """No windows means no limit."""
         self._all = Rate(all_together)
         self._of_address = KeyedRates(of_address) if of_address else None
 

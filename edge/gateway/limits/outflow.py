@@ -6,7 +6,7 @@ They wait in the same queues as for the in-flight window, so order and memory bo
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from edge.gateway.limits.rate import Rate, take
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Outflow:
     """Implements `DeliveryLimit` and `edge.mqtt.inflight.Gate`."""
 
-    __slots__ = ("_all", "_connection", "_loop", "_reliable", "_timer", "_total", "_wake")
+    __slots__ = ("_all", "_connection", "_loop", "_reliable", "_timer", "_total")
 
     def __init__(
         self,
@@ -26,7 +26,6 @@ class Outflow:
         rates: Sequence[Rate],
         reliable: Sequence[Rate],
         total: Rate | None,
-        wake: Callable[[Connection], None],
     ) -> None:
         """Create the limit.
 
@@ -35,13 +34,11 @@ class Outflow:
             rates: Apply to QoS 0.
             reliable: Apply to QoS 1 and 2.
             total: The node's limit. QoS 1 and 2 deliveries count towards it but do not wait for it.
-            wake: Resumes the connection's deliveries.
         """
         self._connection = connection
         self._all = (*rates, total) if total is not None else tuple(rates)
         self._reliable = tuple(reliable)
         self._total = total
-        self._wake = wake
         self._timer: asyncio.TimerHandle | None = None
         self._loop = asyncio.get_running_loop()
 
@@ -76,6 +73,7 @@ class Outflow:
         connection = self._connection
         connection.core.continue_deliveries()
         connection.react()
-        self._wake(connection)
+        if connection.feed is not None:
+            connection.feed.pump()
         if connection.wants_more is not None:
             connection.wants_more()

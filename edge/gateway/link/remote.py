@@ -8,12 +8,14 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, get_args
 
+from typing_extensions import override
+
 from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.envelope import Envelope, read_envelope
 from contracts.link.leases import Committed, LeaseExpired, Serving
 from contracts.link.messages import AnswerT, CoordinatorChanged, Event, EventT, Query, Request
-from contracts.link.port import Done, InboundMessage, Log
+from contracts.link.port import Done, InboundMessage, Link, Log
 from edge.gateway.link.downlinks import Downlinks
 from edge.gateway.link.uplink import UplinkWriter
 from kafkaio import Message
@@ -27,18 +29,18 @@ class Superseded(Event, frozen=True):
     """Another process has joined with this node id."""
 
 
-class RemoteLink:
+class RemoteLink(Link):
     """Implements `contracts.link.port.Link`."""
 
     is_remote = True
 
     def __init__(
-        self, topics: KafkaTopics, node: str, boot: str, appender: Appender, control: Downlinks
+        self, topics: KafkaTopics, node: str, incarnation: str, appender: Appender, control: Downlinks
     ) -> None:
         self.served = asyncio.Event()
         """Set once a coordinator has answered `Join`."""
-        self._boot, self._appender = boot, appender
-        self._uplink = UplinkWriter(topics.uplink(node), boot, appender)
+        self._incarnation, self._appender = incarnation, appender
+        self._uplink = UplinkWriter(topics.uplink(node), incarnation, appender)
         self._epoch = 0
         self._queries: dict[int, tuple[Query[Any], Callable[[Any], None]]] = {}
         self._kinds: dict[str, type[Event]] = {}
@@ -47,19 +49,20 @@ class RemoteLink:
         control.follow(topics.events(node), self._take)
 
     @property
+    @override
     def pending(self) -> int:
-        """See `Link`."""
         return self._appender.pending
 
     @property
+    @override
     def stalled_for(self) -> float:
-        """See `Link`."""
         return self._appender.stalled_for
 
+    @override
     def publish(self, message: InboundMessage) -> None:
-        """See `Link`."""
         self._uplink.publish(message)
 
+    @override
     def append(
         self,
         log: Log,
@@ -70,19 +73,18 @@ class RemoteLink:
         *,
         connection_id: str = "",
     ) -> None:
-        """See `Link`."""
         self._uplink.append(log, key, value, headers, done, connection_id)
 
+    @override
     def send(self, request: Request) -> None:
-        """See `Link`."""
         self._uplink.request(request, self._epoch)
 
+    @override
     def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
-        """See `Link`."""
         self._queries[self._uplink.request(query, self._epoch)] = query, answered
 
+    @override
     def listen(self, kind: type[EventT], listener: Callable[[EventT], None]) -> None:
-        """See `Link`."""
         self._kinds[kind.__name__] = kind
         self._listeners[kind].append(listener)
 
@@ -98,7 +100,7 @@ class RemoteLink:
 
     def _handle(self, envelope: Envelope, value: bytes | None) -> None:
         is_serving = envelope.kind == Serving.__name__
-        if envelope.boot != self._boot:
+        if envelope.boot != self._incarnation:
             if is_serving and self.served.is_set():
                 self._notify(Superseded())
         elif is_serving and envelope.epoch != self._epoch:

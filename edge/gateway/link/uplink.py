@@ -37,8 +37,8 @@ class UplinkRecord(NamedTuple):
 class UplinkWriter:
     """Reports each record's result: from Kafka's acknowledgement, or from the coordinator's commit."""
 
-    def __init__(self, topic: str, boot: str, appender: Appender) -> None:
-        self._topic, self._boot, self._appender = topic, boot, appender
+    def __init__(self, topic: str, incarnation: str, appender: Appender) -> None:
+        self._topic, self._incarnation, self._appender = topic, incarnation, appender
         self._sequence = count(1)
         self._uncommitted: dict[int, Done] = {}
         self._last_waiting: dict[str, InboundMessage] = {}
@@ -57,7 +57,7 @@ class UplinkWriter:
             waits, settle = True, partial(self._settle_waiting, message)
         envelope = Envelope(
             PUBLISH,
-            self._boot,
+            self._incarnation,
             next(self._sequence),
             0,
             message.connection_id if waits else "",
@@ -75,16 +75,16 @@ class UplinkWriter:
         done: Done | None,
         connection_id: str,
     ) -> None:
-        """See `Link.append`."""
+        """Write a record for one of the coordinator's logs to the uplink."""
         if log in BEST_EFFORT and self._appender.pending > _BACKLOG:
             return
         waits = done is not None and log not in BEST_EFFORT
-        envelope = Envelope(log.value, self._boot, next(self._sequence), 0, connection_id, waits)
+        envelope = Envelope(log.value, self._incarnation, next(self._sequence), 0, connection_id, waits)
         self._send(UplinkRecord(envelope, key, value, headers, done if waits else None))
 
     def request(self, request: Request, epoch: int) -> int:
         """Write a request for the coordinator of this epoch; returns its sequence number."""
-        envelope = Envelope(type(request).__name__, self._boot, next(self._sequence), epoch)
+        envelope = Envelope(type(request).__name__, self._incarnation, next(self._sequence), epoch)
         self._send(UplinkRecord(envelope, b"", messages.encode(request), (), None))
         return envelope.sequence
 

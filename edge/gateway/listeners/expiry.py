@@ -10,6 +10,7 @@ from pathlib import Path
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
+from typing_extensions import override
 
 from telemetry.node.counted import PREFIX
 
@@ -35,11 +36,11 @@ class ExpiryCollector(Collector):
     """Reports the files that are in use, which may be older than those on disk."""
 
     def __init__(self, expiries: Callable[[], Mapping[str, Mapping[str, float]]]) -> None:
-        """Args: `expiries` returns the times by listener and file."""
+        """`expiries` returns the times by listener and file."""
         self._expiries = expiries
 
+    @override
     def collect(self) -> Iterable[Metric]:
-        """See `Collector`."""
         family = GaugeMetricFamily(
             f"{PREFIX}certificate_expiry_time_seconds",
             "When the first certificate or revocation list in a listener's file expires, in Unix time.",

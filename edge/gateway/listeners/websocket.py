@@ -181,10 +181,10 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
                 websocket.send_response(response)
                 self._socket.write(b"".join(websocket.data_to_send()))
             else:
-                self._refuse(response)
+                self._reject(response)
         elif self._requested > _REQUEST_BYTES:
             status = HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
-            self._refuse(websocket.reject(status, f"The upgrade request exceeds {_REQUEST_BYTES} bytes.\n"))
+            self._reject(websocket.reject(status, f"The upgrade request exceeds {_REQUEST_BYTES} bytes.\n"))
 
     def _answer(self, request: Request) -> Response:
         if not all(
@@ -194,7 +194,7 @@ class WebSocket(asyncio.Protocol, asyncio.Transport):
             return self._websocket.reject(HTTPStatus.BAD_REQUEST, "Upgrade headers must be ASCII.\n")
         return self._websocket.accept(request)
 
-    def _refuse(self, response: Response) -> None:
+    def _reject(self, response: Response) -> None:
         if response.status_code == HTTPStatus.SWITCHING_PROTOCOLS:
             response = Response(HTTPStatus.BAD_REQUEST, HTTPStatus.BAD_REQUEST.phrase, Headers())
         self._websocket.send_response(response)

@@ -41,7 +41,7 @@ class RemoteStatus:
         self._polling.stop()
 
     def router_failure(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """Why messages are not being routed, as the coordinator reports it, or None."""
         asked_at = self._asked_at
         limit = self._kafka.limit(UNANSWERED_SECONDS, QUERY_ROUND_TRIPS)
         if asked_at is not None and (waited := self._clock() - asked_at) > limit:

@@ -37,7 +37,7 @@ class Monitoring:
         link_indicators: Indicators,
         coordinator: Indicators | None,
     ) -> None:
-        """Args: `coordinator` is None on a remote edge."""
+        """`coordinator` is None on a remote edge."""
         config, link = context.config, context.link
         self._clients, self._access = clients, access
         self._exposure = Exposure(config, lambda: listeners.addresses, self._authentication)
@@ -76,7 +76,7 @@ class Monitoring:
         self.indicators = coordinator | link_indicators | own
         self._reporter = StatusReporter(
             config,
-            context.boot,
+            context.incarnation,
             EDGE if link.is_remote else COMBINED,
             self.indicators,
             append=link.append,
@@ -91,9 +91,9 @@ class Monitoring:
             self._remote.start()
         self._reporter.start()
 
-    def joined(self, boot: str) -> None:
+    def joined(self, incarnation: str) -> None:
         """A spooling edge has begun an incarnation."""
-        self._reporter.rejoined(boot)
+        self._reporter.rejoined(incarnation)
 
     def stop(self) -> None:
         """Write the final reports. Call it after the clients have disconnected, and before the link stops."""

@@ -152,13 +152,13 @@ class SpoolingEdge:
 
     async def _join(self) -> None:
         self._obstacle = "waiting for a coordinator"
-        self._context.boot = uuid.uuid4().hex
-        self._uplink = self._link.begin(self._context.boot)
+        self._context.incarnation = uuid.uuid4().hex
+        self._uplink = self._link.begin(self._context.incarnation)
         cluster = await self._lease.acquire()
         await check_cluster(self.config, cluster, self._link)
         self._context.has_store = cluster.has_store
         self.spool.clock_checked()
-        self.edge.monitoring.joined(self._context.boot)
+        self.edge.monitoring.joined(self._context.incarnation)
         self._obstacle = "forwarding the spool"
         self._uplink.start()
         await self.edge.subscribing.remove_leftovers()

@@ -7,6 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
 
+from typing_extensions import override
+
 from contracts.kafka_topics import KafkaTopics
 from contracts.link.messages import AnswerT, Query, Request
 from contracts.link.port import BEST_EFFORT, FENCED, Done, InboundMessage, Log
@@ -31,31 +33,32 @@ class SpoolingLink(RemoteLink):
         self._fenced: Collection[str] = ()
         self._returned: list[Callable[[], None]] = []
 
-    def begin(self, boot: str) -> SpoolingUplink:
+    def begin(self, incarnation: str) -> SpoolingUplink:
         """Begin an incarnation. The caller sends `Join` next, and starts and closes the uplink."""
-        uplink = self._uplink = SpoolingUplink(self._topic, boot, self._appender, self._spool)
-        self._boot = boot
+        uplink = self._uplink = SpoolingUplink(self._topic, incarnation, self._appender, self._spool)
+        self._incarnation = incarnation
         return uplink
 
     def end(self, connections: Collection[str]) -> None:
         """End the incarnation. The next one must write nothing for these connections, whose sessions are released."""
-        self._boot, self._epoch, self._fenced = "", 0, connections
+        self._incarnation, self._epoch, self._fenced = "", 0, connections
         self.served.clear()
         self._queries = {next(self._unsent): asked for asked in self._queries.values()}
 
+    @override
     def publish(self, message: InboundMessage) -> None:
-        """See `Link`."""
         # Without a connection it is for `$SYS`, and must not pile up in memory.
         is_wanted = (
             message.connection_id not in self._fenced if message.connection_id else not self.is_offline
         )
-        if is_wanted and self._boot:
+        if is_wanted and self._incarnation:
             self._uplink.publish(message)
         elif is_wanted and self._spool.accepts(message):
             self._spool.publish(message)
         else:
             self._loop.call_soon(message.settle, FENCED)
 
+    @override
     def append(
         self,
         log: Log,
@@ -66,21 +69,20 @@ class SpoolingLink(RemoteLink):
         *,
         connection_id: str = "",
     ) -> None:
-        """See `Link`."""
-        if self._boot and connection_id not in self._fenced:
+        if self._incarnation and connection_id not in self._fenced:
             self._uplink.append(log, key, value, headers, done, connection_id)
         elif log is Log.RETURNED_SHARES:  # no other node has these messages
             self._returned.append(partial(self.append, log, key, value, headers, done))
         elif done is not None and log not in BEST_EFFORT:
             self._loop.call_soon(done, FENCED)
 
+    @override
     def send(self, request: Request) -> None:
-        """See `Link`."""
-        if self._boot:
+        if self._incarnation:
             super().send(request)
 
+    @override
     def ask(self, query: Query[AnswerT], answered: Callable[[AnswerT], None]) -> None:
-        """See `Link`."""
         if self._epoch:
             super().ask(query, answered)
         else:

@@ -88,7 +88,7 @@ class Admission:
         return reason
 
 
-def will_refusal(will: Publish) -> ReasonCode | None:
+def will_rejection(will: Publish) -> ReasonCode | None:
     """Why a will is rejected, or None. A will is delayed by its Will Delay Interval, not by `$delayed/`."""
     return ReasonCode.TOPIC_NAME_INVALID if will.topic.startswith(DELAYED_PREFIX) else _forbidden(will.topic)
 

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 
 from contracts.link.port import FENCED, Result
-from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED, ROUTER_BEHIND
+from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.record_sizes import ENVELOPE_BYTES, record_bytes
 from edge.gateway.connections.connection import Connection
 from edge.gateway.context import EdgeContext
@@ -38,7 +38,7 @@ class Ingress:
         watchdog: StallWatchdog,
         on_durable: Callable[[int, int], None],
     ) -> None:
-        """Args: `on_durable` gets the partition and offset of a client's publish, if the link reports them."""
+        """`on_durable` gets the partition and offset of a client's publish, if the link reports them."""
         self.watchdog = watchdog
         self._link, self._counters = context.link, context.counters
         self._tracing = tracing
@@ -53,7 +53,7 @@ class Ingress:
         return self._budgets.held_bytes
 
     def submit(self, connection: Connection, packet: Publish) -> None:
-        """Publish a client's message or will."""
+        """Publish a client's message."""
         if self._checks_format and not is_as_indicated(packet):  # MQTT 5, section 3.3.2.3.2
             self._counters.refused_publishes += 1
             self.reject(connection, packet, ReasonCode.PAYLOAD_FORMAT_INVALID)
@@ -113,10 +113,9 @@ class Ingress:
             _acknowledge(connection)
 
     def _failed(self, message: PendingPublish, result: Result) -> None:
-        if result == FENCED or (message.is_will and result == ROUTER_BEHIND):
-            # No acknowledgement: the client resends a publish, and the session's owner publishes a will.
-            message.connection.is_will_left |= message.is_will
-        elif result == DELAYED_QUOTA_EXCEEDED:
+        if result == FENCED:  # no acknowledgement, so the client resends it
+            return
+        if result == DELAYED_QUOTA_EXCEEDED:
             self._counters.delayed_refused += 1
             message.reason = _expressible(message.connection, ReasonCode.QUOTA_EXCEEDED)
         else:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from typing_extensions import override
+
 from contracts.link.port import InboundMessage, Result
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
-from contracts.will_record import will_header
 from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Publish
@@ -24,16 +25,16 @@ class Owner(Protocol):
     watchdog: StallWatchdog
 
     def postpone(self, message: PendingPublish) -> bool:
-        """See `InboundMessage.postpone`."""
+        """Whether there is room for a publish to wait for the router."""
 
     def settle(self, message: PendingPublish, result: Result) -> None:
-        """See `InboundMessage.settle`."""
+        """Handle the link's result."""
 
 
 class PendingPublish(InboundMessage):
-    """A client's publish or will, until it is acknowledged."""
+    """A client's publish, until it is acknowledged."""
 
-    __slots__ = ("_owner", "connection", "is_postponed", "is_will", "packet_id", "reason", "size")
+    __slots__ = ("_owner", "connection", "is_postponed", "packet_id", "reason", "size")
 
     def __init__(self, owner: Owner, connection: Connection, packet: Publish) -> None:
         # The base constructor is inlined, because this runs for every message.
@@ -44,12 +45,11 @@ class PendingPublish(InboundMessage):
         self.headers = [*connection.headers, QOS_HEADERS[packet.qos], RETAIN_HEADERS[packet.retain]]
         self.client_id = connection.client_id
         self.connection_id = connection.id
-        self.exchange = packet.packet_id if packet.qos == 2 and connection.is_kept else 0
+        self.exchange = packet.packet_id if packet.qos == 2 and connection.is_persistent else 0
         self._owner = owner
         self.connection = connection
         self.packet_id = packet.packet_id
-        """0 for QoS 0 and for wills, which are not acknowledged."""
-        self.is_will = packet is connection.will
+        """0 for QoS 0."""
         self.is_postponed = False
         self.reason: ReasonCode | None = None
         """Of its acknowledgement; None until that may be sent."""
@@ -57,22 +57,20 @@ class PendingPublish(InboundMessage):
         if packet.properties is not NO_PROPERTIES:
             self.headers += property_headers(message_properties(packet.properties))
             self.size += _size_of(packet.properties)
-        if self.is_will:
-            self.headers.append(will_header(self.connection_id))
 
     def is_withdrawn(self) -> bool:
-        """If the session may have moved, the client resends QoS 1 and 2 (I5), and its owner publishes the will (I8)."""
-        if self.packet_id or self.is_will:
+        """If the session may have moved, the client resends QoS 1 and 2 (I5)."""
+        if self.packet_id:
             self._owner.watchdog.check()
-            return self.connection.is_given_up
+            return self.connection.is_fenced
         return False
 
+    @override
     def postpone(self) -> bool:
-        """See `InboundMessage`."""
         return self._owner.postpone(self)
 
+    @override
     def settle(self, result: Result) -> None:
-        """See `InboundMessage`."""
         self._owner.settle(self, result)
 
 

@@ -4,16 +4,45 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from contracts.link.port import Result
+from contracts.link.port import Link, Result
+from contracts.link.publishing import ProbeAnswered, ProbeSent, SendProbe
+from contracts.probe_record import ProbeAnswer
 from contracts.session_event import ExchangeReleased
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.publish.admission import Admission
 from edge.gateway.publish.ingress import Ingress
-from edge.gateway.publish.probes import Probes
 from edge.gateway.tracing.tracing import Tracing
 from telemetry.stall_watchdog import StallWatchdog
+
+
+class Probes:
+    """Probes on demand, with at most one request in flight.
+
+    A probe's answer shows that the downlink has delivered everything published before it.
+    """
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+        self._is_in_flight = self._is_wanted = False
+
+    def request(self) -> None:
+        """Have a probe appended after this call."""
+        self._is_wanted = self._is_in_flight
+        if not self._is_in_flight:
+            self._is_in_flight = True
+            self._link.ask(SendProbe(), self._sent)
+
+    def answered(self, answer: ProbeAnswer) -> None:
+        """Handle an answer from the downlink, which a coordinator in this process does not read itself."""
+        if not self._link.is_remote:
+            self._link.send(ProbeAnswered(answer))
+
+    def _sent(self, _answer: ProbeSent) -> None:
+        self._is_in_flight = False
+        if self._is_wanted:
+            self.request()
 
 
 class SeenOffsets(Protocol):
@@ -24,7 +53,7 @@ class SeenOffsets(Protocol):
 
 
 class PublishPipeline:
-    """A PUBLISH enters at `admission.publish`, a will at `ingress.submit`, and a PUBREL at `release`."""
+    """A PUBLISH enters at `admission.publish` and a PUBREL at `release`."""
 
     def __init__(
         self,

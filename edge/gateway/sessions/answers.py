@@ -7,11 +7,12 @@ import logging
 from collections import deque
 
 from contracts import drain_record, session_event
-from contracts.session_event import Granted, Refused
+from contracts.session_event import Granted, Rejected
 from edge.gateway.context import EdgeContext
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
+from edge.gateway.sessions.provisional.clients import SpoolingClients
 from kafkaio import Message
 from sluicemq.formats.errors import RecordError
 
@@ -23,7 +24,9 @@ _READ_BYTES = 64 << 10  # per loop iteration; the grant of a large session has m
 class Answers:
     """Follows the node's response and disconnect topics."""
 
-    def __init__(self, context: EdgeContext, clients: Clients, drain: Drain, changes: Changes) -> None:
+    def __init__(
+        self, context: EdgeContext, clients: Clients | SpoolingClients, drain: Drain, changes: Changes
+    ) -> None:
         topics, node = context.config.topics, context.config.node
         self._clients, self._changes, self._counters = clients, changes, context.counters
         self._context, self._drain = context, drain
@@ -62,13 +65,13 @@ class Answers:
 
     def _dispatch(self, message: Message) -> None:
         if message.key() == drain_record.KEY:
-            if (wanted := drain_record.decode(message.value())).boot == self._context.boot:
+            if (wanted := drain_record.decode(message.value())).boot == self._context.incarnation:
                 self._drain.change(wanted.rate)
         elif message.topic() == self._disconnects:
             self._clients.disconnect_wanted(session_event.decode_disconnect(message.value()))
         elif isinstance(answer := session_event.decode_answer(message.value()), Granted):
             self._clients.granted(answer)
-        elif isinstance(answer, Refused):
-            self._clients.refused(answer)
+        elif isinstance(answer, Rejected):
+            self._clients.rejected(answer)
         else:
             self._changes.apply(answer)

@@ -10,9 +10,11 @@ import asyncio
 import logging
 from dataclasses import replace
 from functools import partial
+from typing import Protocol
 
+from contracts.link.port import Done
 from contracts.session_event import ConnectionEnded as Ended
-from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Refused
+from contracts.session_event import ConnectRequested, DisconnectWanted, Granted, Rejected
 from contracts.wall_clock import epoch_ms
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
@@ -21,11 +23,12 @@ from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.sessions.connect_policy import ConnectPolicy
-from edge.gateway.sessions.will_publishing import WillPublishing, will_of
+from edge.gateway.sessions.wills import TriggeredWills, will_of
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.states import State
 from sluicemq.kafka.timeouts import round_trip
 
 log = logging.getLogger(__name__)
@@ -37,6 +40,29 @@ _STALLED = 3.0  # seconds without progress after which a remote link counts as s
 _SWEEP = 1.0  # seconds between checks of the waiting CONNECTs
 
 
+class Spooling(Protocol):
+    """The steps that a spooling edge takes differently (provisional/clients.py)."""
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether to reject a CONNECT."""
+
+    def may_request(self, client_id: str) -> bool:
+        """Whether a client's next connection may ask its owner now."""
+
+    def sending(self, handle: SessionHandle, event: ConnectRequested | Ended) -> Done | None:
+        """An event is about to be sent. Returns its callback."""
+
+    def accept(self, handle: SessionHandle, session: Session | None) -> None:
+        """Send the CONNACK of a resumed session, unless the client has it already."""
+
+    def draining(self, handle: SessionHandle) -> None:
+        """A superseded connection will close after its backlog."""
+
+    def disconnect(self, connection: Connection, reason: ReasonCode) -> None:
+        """Close a connection that has its CONNACK."""
+
+
 class Clients:
     """The session lifecycle of this node's connections."""
 
@@ -45,12 +71,13 @@ class Clients:
         context: EdgeContext,
         registry: ConnectionRegistry,
         events: SessionEvents,
-        wills: WillPublishing,
         delivery: PersistentSessions,
+        spooling: Spooling | None = None,
     ) -> None:
         self._node, self._context = context.config.node, context
         self._counters, self._link = context.counters, context.link
-        self._registry, self._events, self._wills, self._delivery = registry, events, wills, delivery
+        self._registry, self._events, self._delivery, self._spooling = registry, events, delivery, spooling
+        self.wills = TriggeredWills()
         self._policy = ConnectPolicy(context)
         self._waiting_since: dict[SessionHandle, float] = {}
         self._loop = asyncio.get_running_loop()
@@ -63,11 +90,11 @@ class Clients:
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
         """Request the session of an authenticated client."""
         if self._is_congested():
-            self._refuse(connection, ReasonCode.SERVER_UNAVAILABLE)
+            self._reject(connection, ReasonCode.SERVER_UNAVAILABLE)
             return
         handle = self._policy.apply(connection, event.packet)
         if isinstance(handle, ReasonCode):
-            self._refuse(connection, handle)
+            self._reject(connection, handle)
             return
         connection.core.keep_connect()  # It changes the session, even if the client closes before CONNACK (I15).
         if older := self._registry.queue(handle.client_id):
@@ -76,7 +103,7 @@ class Clients:
         self._waiting_since[handle] = self._loop.time()
         if self._sweeper is None:
             self._sweeper = self._loop.call_later(_SWEEP, self._sweep)
-        self._request_next(handle.client_id)
+        self.request_next(handle.client_id)
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
         """Release the session once the connection's writes are durable."""
@@ -86,10 +113,9 @@ class Clients:
         if handle is None:
             return
         if handle.phase is Phase.HELD:
-            self._remove(handle)
-        elif handle.phase is Phase.ASKING:
-            self._report_end(handle, None)
-            self._remove(handle)
+            self.remove(handle)
+        elif handle.phase is Phase.REQUESTED:
+            self.release(handle, None)
         elif handle.phase is Phase.CONNECTED:
             self._leave(handle, event.will_wanted)
 
@@ -97,8 +123,8 @@ class Clients:
 
     def granted(self, answer: Granted) -> None:
         """Resume the session and accept the client, unless it has left."""
-        handle = self._find(answer.connection)
-        if handle is None or handle.phase is not Phase.ASKING:
+        handle = self.find(answer.connection)
+        if handle is None or handle.phase is not Phase.REQUESTED:
             return
         if answer.is_partial:
             handle.subscriptions += answer.subscriptions
@@ -106,56 +132,56 @@ class Clients:
         if handle.subscriptions:
             answer = replace(answer, subscriptions=(*handle.subscriptions, *answer.subscriptions))
             handle.subscriptions = ()
-        self._waiting_since.pop(handle, None)
-        handle.phase, handle.session_present = Phase.CONNECTED, answer.session_present
-        handle.packet_ids = answer.packet_ids
-        handle.is_unfed = answer.is_sent_unknown or bool(answer.sent)
+        self.stop_waiting(handle)
+        handle.enter(Phase.CONNECTED)
+        handle.session_present, handle.packet_ids = answer.session_present, answer.packet_ids
+        handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
-    def refused(self, answer: Refused) -> None:
+    def rejected(self, answer: Rejected) -> None:
         """Reject the client."""
-        handle = self._find(answer.connection)
-        if handle is not None and handle.phase is Phase.ASKING:
+        handle = self.find(answer.connection)
+        if handle is not None and handle.phase is Phase.REQUESTED:
             connection = self._registry[handle]
             if not self._link.is_remote:  # a remote edge reports the end of every connection
-                self._remove(handle)
-            self._refuse(connection, ReasonCode(answer.reason_code))
+                self.remove(handle)
+            self._reject(connection, ReasonCode(answer.reason_code))
 
     def disconnect_wanted(self, wanted: DisconnectWanted) -> None:
         """End a connection. A `ConnectionEnded` always follows, which also lifts a fence."""
-        handle = self._find(wanted.connection)
+        handle = self.find(wanted.connection)
         if handle is None:
-            ended = Ended(self._node, self._context.boot, wanted.connection, None, epoch_ms())
+            ended = Ended(self._node, self._context.incarnation, wanted.connection, None, epoch_ms())
             self._events.send(wanted.client_id, ended)
             return
-        self._registry[handle].is_given_up |= wanted.is_lost
+        self._registry[handle].is_fenced |= wanted.is_lost
         if wanted.reason_code == ReasonCode.ADMINISTRATIVE_ACTION:
-            self._end(handle, ReasonCode.ADMINISTRATIVE_ACTION)
+            self.end(handle, ReasonCode.ADMINISTRATIVE_ACTION)
         else:
             self._take_over(handle)
 
     # from the node
 
-    def give_up(self) -> None:
-        """End all granted connections, because their sessions may have moved. The owners publish the wills."""
-        granted = [handle for handle in self._handles() if handle not in self._waiting_since]
+    def fence_all(self) -> None:
+        """End all granted connections, because their sessions may have moved."""
+        granted = [handle for handle in self.handles() if handle not in self._waiting_since]
         for handle in granted:  # first: ending one connection may flush the publishes of others
-            self._registry[handle].is_given_up = True
+            self._registry[handle].is_fenced = True
         for handle in granted:
-            self._end(handle, ReasonCode.SERVER_BUSY)
+            self.end(handle, ReasonCode.SERVER_BUSY)
 
     def send_away(self, connection: Connection) -> None:
         """End a connection, and tell the client to use another node."""
         if connection.handle is not None:
-            self._end(connection.handle, ReasonCode.USE_ANOTHER_SERVER)
+            self.end(connection.handle, ReasonCode.USE_ANOTHER_SERVER)
 
     async def close(self, seconds: float) -> None:
         """Disconnect all clients, and wait this long at most until their ends are reported."""
         if self._sweeper:
             self._sweeper.cancel()
-        for handle in self._handles():
-            self._end(handle, ReasonCode.SERVER_SHUTTING_DOWN)
+        for handle in self.handles():
+            self.end(handle, ReasonCode.SERVER_SHUTTING_DOWN)
         if self._registry:
             self._emptied.clear()
             try:
@@ -163,31 +189,37 @@ class Clients:
             except TimeoutError:
                 log.warning("Stopping with %d sessions that their owners must release", len(self._registry))
 
-    # connecting
+    # steps, which a spooling edge takes too
 
-    def _is_congested(self) -> bool:
-        """Whether each retry of a client would add to a queue that does not move (I1)."""
-        return self._link.stalled_for > GRANT_TIMEOUT
-
-    def _send(self, handle: SessionHandle, event: ConnectRequested | Ended) -> None:
-        self._events.send(handle.client_id, event)
-
-    def _find(self, connection_id: str) -> SessionHandle | None:
+    def find(self, connection_id: str) -> SessionHandle | None:
+        """A connection's handle, unless it is over."""
         connection = self._registry.get(connection_id)
         return None if connection is None else connection.handle
 
-    def _handles(self) -> list[SessionHandle]:
+    def handles(self) -> list[SessionHandle]:
+        """All that are not over."""
         return [connection.handle for connection in self._registry if connection.handle is not None]
 
-    def _request_next(self, client_id: str) -> None:
+    def is_waiting(self, handle: SessionHandle) -> bool:
+        """Whether its CONNECT has neither a grant nor a CONNACK yet."""
+        return handle in self._waiting_since
+
+    def stop_waiting(self, handle: SessionHandle) -> None:
+        """Its CONNECT no longer times out."""
+        self._waiting_since.pop(handle, None)
+
+    def request_next(self, client_id: str) -> None:
+        """Ask the owner for the session of a client's oldest connection, if that is held."""
+        if self._spooling is not None and not self._spooling.may_request(client_id):
+            return
         queue = self._registry.queue(client_id)
         if not queue or (handle := queue[0]).phase is not Phase.HELD:
             return
         connection = self._registry[handle]
-        handle.phase = Phase.ASKING
+        handle.enter(Phase.REQUESTED)
         request = ConnectRequested(
             self._node,
-            self._context.boot,
+            self._context.incarnation,
             handle.id,
             handle.clean_start,
             handle.expiry,
@@ -204,25 +236,8 @@ class Clients:
         )
         self._send(handle, request)
 
-    def _sweep(self) -> None:
-        oldest = self._loop.time() - self._round_trip.limit(GRANT_TIMEOUT, _GRANT_ROUND_TRIPS)
-        is_stalled = self._link.is_remote and self._link.stalled_for > self._round_trip.limit(_STALLED)
-        for connection, since in [(self._registry[one], at) for one, at in self._waiting_since.items()]:
-            # A client that gave up may be at another node by now; its late CONNECT must not take that over (I14).
-            has_given_up = is_stalled and connection.core.is_draining and not connection.core.backlog_bytes
-            if since < oldest or has_given_up:
-                self._refuse(connection, ReasonCode.SERVER_UNAVAILABLE)
-        self._sweeper = self._loop.call_later(_SWEEP, self._sweep) if self._waiting_since else None
-
-    def _refuse(self, connection: Connection, reason: ReasonCode) -> None:
-        self._counters.refused += 1
-        connection.refuse(reason)
-
-    def _accept(self, handle: SessionHandle, session: Session | None) -> None:
-        if handle.phase is Phase.CONNECTED:  # it may have left while its session was loading
-            self._send_connack(handle, session)
-
-    def _send_connack(self, handle: SessionHandle, session: Session | None) -> None:
+    def send_connack(self, handle: SessionHandle, session: Session | None) -> None:
+        """Accept the client."""
         connection = self._registry[handle]
         self._counters.connects += 1
         is_shortened = handle.requested_expiry and handle.expiry != handle.requested_expiry
@@ -230,7 +245,7 @@ class Clients:
             handle.session_present,
             handle.client_id if handle.is_assigned else None,
             session=session,
-            is_kept=handle.is_persistent,
+            is_persistent=handle.is_persistent,
             properties=Properties(
                 authentication_data=connection.authentication_data,
                 session_expiry_interval=handle.expiry if is_shortened else None,  # [MQTT-3.2.2-21]
@@ -239,106 +254,118 @@ class Clients:
         )
         connection.accepted()
 
+    def end(self, handle: SessionHandle, reason: ReasonCode) -> None:
+        """End a connection in any phase."""
+        handle.is_evicted = True
+        if (connection := self._registry.get(handle.id)) is None:
+            return
+        if self._spooling is not None and connection.core.state is State.CONNECTED:
+            self._spooling.disconnect(connection, reason)
+        elif handle.phase in (Phase.HELD, Phase.REQUESTED):
+            connection.reject(reason)
+        elif handle.phase is Phase.CONNECTED:
+            connection.disconnect(reason)  # [MQTT-3.1.4-3]
+
+    def release(self, handle: SessionHandle, expiry: int | None) -> None:
+        """Tell the owner that a connection has ended, and remove it. An `expiry` of None withdraws its CONNECT."""
+        ended = Ended(
+            self._node,
+            self._context.incarnation,
+            handle.id,
+            expiry,
+            epoch_ms(),
+            sent=handle.sent or (),
+            is_will_left=self._registry[handle].is_will_triggered,
+            is_unfed=handle.sent is None,
+        )
+        self._send(handle, ended)
+        self.remove(handle)
+
+    def remove(self, handle: SessionHandle) -> None:
+        """Forget a connection, which lets the client's next one proceed."""
+        handle.enter(Phase.OVER)
+        self.stop_waiting(handle)
+        self._registry.remove(handle)
+        self.request_next(handle.client_id)
+        if not self._registry:
+            self._emptied.set()
+
+    # connecting
+
+    def _is_congested(self) -> bool:
+        """Whether each retry of a client would add to a queue that does not move (I1)."""
+        return (
+            self._link.stalled_for > GRANT_TIMEOUT if self._spooling is None else self._spooling.is_congested
+        )
+
+    def _send(self, handle: SessionHandle, event: ConnectRequested | Ended) -> None:
+        if self._spooling is not None:
+            done = self._spooling.sending(handle, event)
+        else:
+            done = self.wills.sending() if isinstance(event, Ended) and event.is_will_left else None
+        self._events.send(handle.client_id, event, done)
+
+    def _sweep(self) -> None:
+        oldest = self._loop.time() - self._round_trip.limit(GRANT_TIMEOUT, _GRANT_ROUND_TRIPS)
+        is_stalled = self._link.is_remote and self._link.stalled_for > self._round_trip.limit(_STALLED)
+        for connection, since in [(self._registry[one], at) for one, at in self._waiting_since.items()]:
+            # A client that has left may be at another node by now; its late CONNECT must not take that over (I14).
+            has_left = is_stalled and connection.core.is_draining and not connection.core.backlog_bytes
+            if since < oldest or has_left:
+                self._reject(connection, ReasonCode.SERVER_UNAVAILABLE)
+        self._sweeper = self._loop.call_later(_SWEEP, self._sweep) if self._waiting_since else None
+
+    def _reject(self, connection: Connection, reason: ReasonCode) -> None:
+        if connection.handle is not None and connection.handle.is_provisional:  # it has its CONNACK
+            self.end(connection.handle, reason)
+        else:
+            self._counters.refused += 1
+            connection.reject(reason)
+
+    def _accept(self, handle: SessionHandle, session: Session | None) -> None:
+        if handle.phase is not Phase.CONNECTED:  # it has left while its session was loading
+            return
+        if self._spooling is None:
+            self.send_connack(handle, session)
+        else:
+            self._spooling.accept(handle, session)
+
     # ending
 
     def _take_over(self, handle: SessionHandle) -> None:
         """End a superseded connection, after the packets that it has already sent (I15)."""
         connection = self._registry[handle]
-        if connection.is_given_up or not connection.core.has_pending_input:
+        if connection.is_fenced or not connection.core.has_pending_input:
             self._counters.takeovers += handle.phase is Phase.CONNECTED
-            self._end(handle, ReasonCode.SESSION_TAKEN_OVER)
-            return
-        self._counters.takeovers += not connection.core.is_draining
-        handle.leaves_will = True
-        connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
-
-    def _end(self, handle: SessionHandle, reason: ReasonCode) -> None:
-        """End a connection in any phase. A delayed will goes to the owner, which knows whether the session resumes."""
-        handle.leaves_will = True
-        if handle.phase in (Phase.HELD, Phase.ASKING):
-            self._registry[handle].refuse(reason)
-        elif handle.phase is Phase.CONNECTED:
-            self._registry[handle].disconnect(reason)  # [MQTT-3.1.4-3]
-        elif handle.phase is Phase.LINGERING:
-            self._leave_will(handle)
+            self.end(handle, ReasonCode.SESSION_TAKEN_OVER)
+        else:
+            self._counters.takeovers += not connection.core.is_draining
+            handle.is_evicted = True
+            connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
+        if self._spooling is not None and connection.core.is_draining:
+            self._spooling.draining(handle)
 
     def _leave(self, handle: SessionHandle, will_wanted: bool) -> None:
-        connection, settled = self._registry[handle], partial(self._settled, handle)
-        handle.phase = Phase.ENDING
-        handle.unsettled = 3 if handle.is_persistent else 2  # acknowledgements, subscriptions, publishes
-        if handle.is_persistent and (sent := self._delivery.detach(connection, settled)) is not None:
-            handle.sent, handle.is_unfed = tuple(sent), False
-        self._delivery.leave(connection, handle.is_persistent, settled)
-        if will_wanted and connection.will is not None:
-            if self._link.is_remote:  # only the owner knows whether this connection is fenced (I8)
-                connection.is_will_left = True
-            elif delay := min(connection.will.properties.will_delay_interval or 0, handle.expiry):
-                handle.linger = delay
-            else:
-                self._publish_will(handle)
-                return
-        self._wait_for_publishes(handle)
-
-    def _publish_will(self, handle: SessionHandle) -> None:
         connection = self._registry[handle]
-        assert connection.will is not None  # noqa: S101 - only an open connection can lose its will
-        self._wills.publish(connection, connection.will, partial(self._wait_for_publishes, handle))
+        handle.enter(Phase.ENDING)
+        connection.is_will_triggered = will_wanted and connection.will is not None
+        unwritten = {"acknowledgements", "subscriptions", "publishes"}
 
-    def _wait_for_publishes(self, handle: SessionHandle) -> None:
-        connection = self._registry[handle]
+        def written(records: str) -> None:
+            unwritten.remove(records)
+            if not unwritten:
+                self.release(handle, handle.expiry)
 
-        def settled() -> None:
+        def published() -> None:
             connection.settled = None
-            self._settled(handle)
+            written("publishes")
 
+        if not handle.is_persistent:
+            written("acknowledgements")
+        elif (sent := self._delivery.detach(connection, partial(written, "acknowledgements"))) is not None:
+            handle.sent = tuple(sent)
+        self._delivery.leave(connection, handle.is_persistent, partial(written, "subscriptions"))
         if connection.held_bytes:
-            connection.settled = settled
+            connection.settled = published
         else:
-            settled()
-
-    def _settled(self, handle: SessionHandle) -> None:
-        handle.unsettled -= 1
-        if handle.unsettled:
-            return
-        if handle.linger and handle.leaves_will:
-            self._leave_will(handle)
-        elif handle.linger:
-            self._report_end(handle, handle.expiry, handle.linger)
-            handle.phase = Phase.LINGERING
-            handle.timer = self._loop.call_later(handle.linger, self._will_due, handle)
-        else:
-            self._report_end(handle, handle.expiry)
-            self._remove(handle)
-
-    def _will_due(self, handle: SessionHandle) -> None:
-        handle.phase, handle.linger, handle.unsettled = Phase.ENDING, 0, 1
-        self._publish_will(handle)
-
-    def _leave_will(self, handle: SessionHandle) -> None:
-        if handle.timer:
-            handle.timer.cancel()
-        self._registry[handle].is_will_left = True
-        self._report_end(handle, handle.expiry)
-        self._remove(handle)
-
-    def _report_end(self, handle: SessionHandle, expiry: int | None, will_delay: int = 0) -> None:
-        ended = Ended(
-            self._node,
-            self._context.boot,
-            handle.id,
-            expiry,
-            epoch_ms(),
-            will_delay,
-            handle.sent,
-            self._registry[handle].is_will_left,
-            handle.is_unfed,
-        )
-        self._send(handle, ended)
-
-    def _remove(self, handle: SessionHandle) -> None:
-        handle.phase = Phase.OVER
-        self._waiting_since.pop(handle, None)
-        self._registry.remove(handle)
-        self._request_next(handle.client_id)
-        if not self._registry:
-            self._emptied.set()
+            published()

@@ -10,8 +10,8 @@ from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_handle import SessionHandle
 from edge.gateway.context import EdgeContext
-from edge.gateway.publish.admission import will_refusal
-from edge.gateway.sessions.will_publishing import is_oversize, will_of
+from edge.gateway.publish.admission import will_rejection
+from edge.gateway.sessions.wills import is_oversize, will_of
 from edge.mqtt.packets import Connect, Publish
 from edge.mqtt.reason_codes import ReasonCode
 from sluicemq.formats.system_topics import is_bridge_state
@@ -30,7 +30,7 @@ class ConnectPolicy:
     def apply(self, connection: Connection, packet: Connect) -> SessionHandle | ReasonCode:
         """Set the connection's client id, headers and will. Returns its handle, or why it is rejected."""
         will = _will(connection, packet)
-        if (reason := _refusal(connection, packet, will)) is not None:
+        if (reason := _rejection(connection, packet, will)) is not None:
             return reason
         # Authentication may have assigned an id already. [MQTT-3.1.3-6]
         connection.client_id = packet.client_id or connection.client_id or f"auto-{uuid.uuid4().hex}"
@@ -69,7 +69,7 @@ def _will(connection: Connection, packet: Connect) -> Publish | None:
     return Publish(will.topic, will.payload, will.qos, will.retain, properties=will.properties)
 
 
-def _refusal(connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
+def _rejection(connection: Connection, packet: Connect, will: Publish | None) -> ReasonCode | None:
     if packet.properties.authentication_method is not None and connection.authentication_data is None:
         return ReasonCode.BAD_AUTHENTICATION_METHOD  # [MQTT-4.12.0-1]
     if is_group(packet.client_id):  # a share group's parked messages are stored under such a key
@@ -78,7 +78,7 @@ def _refusal(connection: Connection, packet: Connect, will: Publish | None) -> R
         return None
     if not _may_publish(connection, will.topic):
         return ReasonCode.NOT_AUTHORIZED
-    return None if is_bridge_state(will.topic, packet.client_id) else will_refusal(will)
+    return None if is_bridge_state(will.topic, packet.client_id) else will_rejection(will)
 
 
 def _may_publish(connection: Connection, topic: str) -> bool:

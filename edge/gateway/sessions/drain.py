@@ -20,7 +20,7 @@ _SLOWEST_BEFORE_STOP = 100.0  # disconnects per second; a few clients need not d
 
 
 class Drain:
-    """While it is active, the node is not ready and refuses new clients."""
+    """While it is active, the node is not ready and rejects new clients."""
 
     def __init__(self, registry: ConnectionRegistry, send_away: Callable[[Connection], None]) -> None:
         self._registry, self._send_away = registry, send_away
@@ -45,7 +45,7 @@ class Drain:
         self._failure = (self._failure or Failure("the node is draining", time.time())) if rate else None
 
     def failure(self) -> Failure | None:
-        """See `telemetry.health.Check`."""
+        """The node is not ready while it drains."""
         return self._failure
 
     async def finish_within(self, seconds: float) -> None:

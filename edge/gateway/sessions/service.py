@@ -6,13 +6,11 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
-from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.answers import Answers
 from edge.gateway.sessions.changes import Changes
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.drain import Drain
 from edge.gateway.sessions.provisional.clients import SpoolingClients
-from edge.gateway.sessions.will_publishing import WillPublishing
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from telemetry.stall_watchdog import StallWatchdog
 
@@ -28,12 +26,10 @@ class Sessions:
         registry: ConnectionRegistry,
         events: SessionEvents,
         watchdog: StallWatchdog,
-        publishing: PublishPipeline,
         subscribing: NodeSubscriptions,
         delivery: PersistentSessions,
     ) -> None:
-        wills = WillPublishing(events.send, publishing.ingress.submit, watchdog.check)
-        parts = context, registry, events, wills, delivery
+        parts = context, registry, events, delivery
         self.clients = (
             Clients(*parts)
             if context.spool is None
@@ -44,7 +40,7 @@ class Sessions:
         self._answers = Answers(
             context, self.clients, self.drain, Changes(context.link, registry, subscribing)
         )
-        watchdog.on_frozen(self.clients.give_up)
+        watchdog.on_frozen(self.clients.fence_all)
 
     async def stop(self, timeout: float = _STOP_TIMEOUT) -> None:  # noqa: ASYNC109 - it continues afterwards
         """Disconnect all clients and pass their last events to the link, which the caller flushes."""
@@ -52,3 +48,9 @@ class Sessions:
         await self.clients.close(timeout)
         self._answers.stop()
         self._events.flush()
+
+    async def will_offsets(self) -> dict[int, int]:
+        """After `stop`: by partition of the owners' log, the offset of this node's last event that triggers a will."""
+        return (
+            await self.clients.wills.last_offsets(_STOP_TIMEOUT) if isinstance(self.clients, Clients) else {}
+        )

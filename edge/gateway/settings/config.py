@@ -4,21 +4,49 @@ from __future__ import annotations
 
 import re
 from functools import cached_property
-from typing import Self
+from typing import Any, Self
 
 from pydantic import field_validator, model_validator
 
 from configuration.node import NodeSettings
 from configuration.sections.authentication import AuthSection
-from configuration.sections.gateway import EdgeSection
+from configuration.sections.gateway import EdgeSection, MqttSection, TopicSection
 from configuration.sections.node import CoordinatorSection
 from edge.gateway.limits.settings import LimitSettings
 from edge.gateway.listeners.settings import ListenerSettings
+from edge.gateway.settings.auto_subscribe import AutoSubscription, parse_rules
 from edge.gateway.settings.client_types import ClientTypes
-from edge.gateway.settings.mqtt import MqttSettings
-from edge.gateway.settings.topics import TopicSettings
+from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.mqtt.limits import ServerLimits
 from kafkaio import KafkaConnection
+
+
+class TopicSettings(TopicSection):
+    """Parses the automatic subscriptions."""
+
+    auto_subscribe: tuple[AutoSubscription, ...] = ()
+
+    @field_validator("auto_subscribe", mode="before")
+    @classmethod
+    def _auto_subscribe_is_json(cls, rules: Any) -> Any:
+        return tuple(parse_rules(rules)) if isinstance(rules, str) else rules
+
+
+class MqttSettings(MqttSection):
+    """Validates the topics and filters among the MQTT settings."""
+
+    @field_validator("response_information")
+    @classmethod
+    def _response_information_is_a_topics_start(cls, text: str | None) -> str | None:
+        if text and any(character in text for character in "+#\0"):
+            raise ValueError(f"{text!r} is not a valid topic prefix: remove +, # and U+0000")
+        return text or None
+
+    @field_validator("denied_filters")
+    @classmethod
+    def _denied_filters_are_filters(cls, text: str) -> str:
+        DeniedFilters(text)
+        return text
 
 
 class GatewayConfig(
@@ -53,7 +81,7 @@ class GatewayConfig(
         ]
 
     @property
-    def asks_who(self) -> bool:
+    def checks_clients(self) -> bool:
         """Whether clients are authenticated or can be blocked; if not, the libraries for that are never loaded."""
         return bool(self.providers) or self.database is not None
 

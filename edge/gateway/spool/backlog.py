@@ -8,16 +8,33 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
-from contracts.wall_clock import correction_ms, uptime_ms
+from contracts.wall_clock import correction_ms, epoch_ms, uptime_ms
 from edge.gateway.spool.batches import Batch
-from edge.gateway.spool.clock import Clock
 from edge.gateway.spool.database import SpoolDatabase
 
 _READ_BYTES = 256 << 10
 _T = TypeVar("_T")
+_STEP_MS = 250  # a smaller difference may only be a pause between reading the two clocks
 
 
-class Backlog:
+class Clock:
+    """Relates the machine's uptime, which dates spooled messages, to the wall clock.
+
+    A site that boots without its link often has a wrong clock until NTP returns. Wall-clock times would then expire the
+    whole backlog.
+    """
+
+    def __init__(self) -> None:
+        self._booted_at_ms = epoch_ms() - uptime_ms()
+
+    def booted_at_ms(self) -> int:
+        """The wall-clock time of uptime 0. It changes only when the clock is set or corrected."""
+        if abs((measured := epoch_ms() - uptime_ms()) - self._booted_at_ms) > _STEP_MS:
+            self._booted_at_ms = measured
+        return self._booted_at_ms
+
+
+class SpoolBacklog:
     """The event loop's view of the database. Its memory does not depend on the number of messages."""
 
     def __init__(self, database: SpoolDatabase, checked: dict[str, int]) -> None:

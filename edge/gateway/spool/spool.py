@@ -13,7 +13,7 @@ from pathlib import Path
 
 from contracts.link.port import Done, InboundMessage, Result
 from contracts.state_record import SpoolState
-from edge.gateway.spool.backlog import Backlog
+from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.database import SpoolDatabase
 from edge.gateway.spool.exchanges import SpooledExchanges
 from edge.gateway.spool.writer import DURABLE, SpoolWriter
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 _BEHIND = 5.0  # seconds that the oldest message may wait before the edge counts as cut off
 _RECHECK = 0.25  # seconds between checks of that, while a retained message waits
-_CLOCKS = "clocks"  # the note that holds `Backlog.checked`
+_CLOCKS = "clocks"  # the note that holds `SpoolBacklog.checked`
 _CHECKED_STREAMS = 32
 
 
@@ -55,7 +55,7 @@ class Spool:
             database = SpoolDatabase(directory, node)
             on_error.callback(database.close)
             self.notes = database.notes()
-            self.backlog = Backlog(database, json.loads(self.notes.get(_CLOCKS, b"{}")))
+            self.backlog = SpoolBacklog(database, json.loads(self.notes.get(_CLOCKS, b"{}")))
             on_error.pop_all()
         self.on_fatal = on_fatal or (lambda error: log.error("The spool has stopped", exc_info=error))
         self.is_draining = False

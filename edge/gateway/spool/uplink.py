@@ -9,6 +9,8 @@ from __future__ import annotations
 import time
 from collections import deque
 
+from typing_extensions import override
+
 from contracts.link.envelope import PUBLISH, Envelope, SpoolPosition
 from contracts.link.leases import UNORDERED_KINDS, Committed, Leave
 from contracts.link.messages import Request
@@ -28,8 +30,8 @@ _LARGE_BYTES = 64 << 10  # such a message travels alone, so that its record fits
 class SpoolingUplink(UplinkWriter):
     """One for each incarnation."""
 
-    def __init__(self, topic: str, boot: str, appender: Appender, spool: Spool) -> None:
-        super().__init__(topic, boot, appender)
+    def __init__(self, topic: str, incarnation: str, appender: Appender, spool: Spool) -> None:
+        super().__init__(topic, incarnation, appender)
         self._spool = spool
         self._drain: Drain | None = None
         self._epoch = 0
@@ -67,8 +69,8 @@ class SpoolingUplink(UplinkWriter):
         else:
             super().publish(message)
 
+    @override
     def request(self, request: Request, epoch: int) -> int:
-        """See `UplinkWriter`."""
         if isinstance(request, Leave):
             self._leave()
         elif epoch != self._epoch and self._drain is not None:
@@ -76,8 +78,8 @@ class SpoolingUplink(UplinkWriter):
         self._epoch = epoch
         return super().request(request, epoch)
 
+    @override
     def committed(self, event: Committed) -> None:
-        """See `UplinkWriter`."""
         self._spool.has_delay_room = event.has_delay_room
         if event.spooled is not None and self._drain is not None:
             self._drain.committed(event.spooled)
@@ -110,7 +112,7 @@ class SpoolingUplink(UplinkWriter):
                 count = min(count, max(queue[0][0] - position.sequence + 1, 1))
             if count > 1 and len(messages[count - 1]) > _LARGE_BYTES:  # only a batch's last one can be
                 count -= 1
-            header = Envelope(SPOOLED, self._boot, spooled=position).header()
+            header = Envelope(SPOOLED, self._incarnation, spooled=position).header()
             self._appender.enqueue(
                 self._topic, join_messages(messages[:count]), b"", [header], self._appended, 0
             )

@@ -14,7 +14,7 @@ from msgspec import Raw
 
 from contracts.link.port import Done, InboundMessage, Result
 from contracts.wall_clock import uptime_ms
-from edge.gateway.spool.backlog import Backlog
+from edge.gateway.spool.backlog import SpoolBacklog
 from edge.gateway.spool.batches import Batch, encode_message, join_messages
 from edge.gateway.spool.errors import SpoolWriteError
 
@@ -43,7 +43,7 @@ class _Group:
 class SpoolWriter:
     """Makes messages and notes durable in the order of the calls."""
 
-    def __init__(self, backlog: Backlog, max_bytes: int, on_fatal: Callable[[Exception], None]) -> None:
+    def __init__(self, backlog: SpoolBacklog, max_bytes: int, on_fatal: Callable[[Exception], None]) -> None:
         self.last = backlog.last
         """The sequence number of the newest message, durable or not."""
         self.obstacle: str | None = None

@@ -31,7 +31,7 @@ class SubscriptionChecker:
         local: LocalSubscriptions[Connection],
         renew: Callable[[Connection, str], None],
     ) -> None:
-        """Args: `renew` gets each contradicted filter of a connected client, which may no longer hold it."""
+        """`renew` gets each contradicted filter of a connected client, which may no longer hold it."""
         self._link, self._connections, self._local, self._renew = link, connections, local, renew
         self._checking: asyncio.Task[None] | None = None
         link.listen(SubscriptionsContradicted, self._contradicted)

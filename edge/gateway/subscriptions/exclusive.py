@@ -43,7 +43,7 @@ class Exclusive:
         *,
         is_enabled: bool,
     ) -> None:
-        """Args: `revoke` ends a connection's exclusive subscription, as UNSUBSCRIBE does."""
+        """`revoke` ends a connection's exclusive subscription, as UNSUBSCRIBE does."""
         self._link, self._registry, self._writer, self._revoke = link, registry, writer, revoke
         self._is_enabled = is_enabled
         self._tasks: set[asyncio.Task[None]] = set()
@@ -128,7 +128,7 @@ def unwrapped(wanted: packets.Subscription) -> packets.Subscription:
 
 
 def _is_open(connection: Connection) -> bool:
-    return not connection.is_given_up and connection.core.state is not State.CLOSED
+    return not connection.is_fenced and connection.core.state is not State.CLOSED
 
 
 def _is_valid(filter: str) -> bool:

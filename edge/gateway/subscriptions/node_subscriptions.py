@@ -80,7 +80,7 @@ class NodeSubscriptions:
         """
 
         def confirm(reasons: list[int]) -> None:
-            if not connection.is_given_up:
+            if not connection.is_fenced:
                 connection.core.confirm_subscribe(event.packet.packet_id, reasons)
                 connection.changed()
 
@@ -88,9 +88,7 @@ class NodeSubscriptions:
             connection, event.packet, answer or confirm, by_administrator=answer is not None
         )
 
-    def subscribe_unasked(
-        self, connection: Connection, subscriptions: Iterable[packets.Subscription]
-    ) -> None:
+    def auto_subscribe(self, connection: Connection, subscriptions: Iterable[packets.Subscription]) -> None:
         """Add automatic subscriptions, which get no SUBACK."""
         packet = packets.Subscribe(0, tuple(subscriptions))
         self._packets.subscribe(connection, packet, None, by_administrator=False)
@@ -101,7 +99,7 @@ class NodeSubscriptions:
         """Remove subscriptions, and send UNSUBACK, or call `answer`, when their tombstones are durable."""
 
         def confirm(reasons: list[int]) -> None:
-            if not connection.is_given_up:
+            if not connection.is_fenced:
                 connection.core.confirm_unsubscribe(event.packet.packet_id, reasons)
                 connection.changed()
 
@@ -138,7 +136,7 @@ class NodeSubscriptions:
         self._in_batches(connection, list(stored), restore, pending.add())
         self.drop_unauthorized(connection, pending.done)
 
-    def leave(self, connection: Connection, is_kept: bool, done: Done) -> None:
+    def leave(self, connection: Connection, is_persistent: bool, done: Done) -> None:
         """Release a closed connection's subscriptions, and delete them unless the session persists.
 
         Calls back when all its records are durable, so that none can follow those of the client's next connection.
@@ -149,7 +147,7 @@ class NodeSubscriptions:
                 if (held := self._registry.get(connection, filter)) is None:
                     continue
                 self._registry.remove(connection, filter)
-                if not is_kept:
+                if not is_persistent:
                     self._writer.delete(connection, filter, writes.expect())
                 elif is_group(filter) and not is_application_share(connection, filter):
                     self._writer.put(connection, _stored_form(filter, held), writes.expect(), online=False)
@@ -169,7 +167,7 @@ class NodeSubscriptions:
 
     def _renew(self, connection: Connection, filter: str) -> None:
         self._watchdog.check()  # after a stall of this node, the log is right
-        if connection.is_given_up or (held := self._registry.get(connection, filter)) is None:
+        if connection.is_fenced or (held := self._registry.get(connection, filter)) is None:
             return
         if is_exclusive(filter):
             self._exclusive.claim_again(connection, filter)

@@ -174,7 +174,8 @@ class PacketHandler:
         local = self._registry.local
         new = (filter for filter in filters if not local.holds(connection, filter) and not is_group(filter))
         return any(
-            connection.has_published or connection.is_kept or not local.holders(filter) for filter in new
+            connection.has_published or connection.is_persistent or not local.holders(filter)
+            for filter in new
         )
 
     def _add(
@@ -233,7 +234,7 @@ class PacketHandler:
         self, connection: Connection, parts: list[_Part], done: Done
     ) -> tuple[list[tuple[_Part, PendingPacket]], PendingWrites]:
         """Reserve each part's place in the order of acknowledgements, which `RetainedDelivery` keeps."""
-        if connection.is_given_up:  # the session may already belong to another gateway (I7)
+        if connection.is_fenced:  # the session may already belong to another gateway (I7)
             for part in parts:
                 part.fail()
         begun = [(part, self._retained.begin(connection)) for part in parts]

@@ -58,5 +58,5 @@ class ShareMembers:
 
     def _rejoin(self, _: CoordinatorChanged) -> None:
         for (connection, _group), request in self._joined.items():
-            if not connection.is_given_up:
+            if not connection.is_fenced:
                 self._link.send(request)

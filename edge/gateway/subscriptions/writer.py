@@ -113,6 +113,6 @@ class SubscriptionWriter:
 
 def _written(connection: Connection, done: Done | None, result: Result) -> None:
     if result == FENCED:  # it may overtake the request to disconnect
-        connection.is_given_up = True
+        connection.is_fenced = True
     if done is not None:
         done(result)

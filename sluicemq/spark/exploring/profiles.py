@@ -13,7 +13,7 @@ from pyspark.sql import Column, DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.columns.validity import is_utf8
-from sluicemq.formats.moments import LATEST, Position
+from sluicemq.formats.positions import LATEST, PositionLike
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.exploring.patterns import find_patterns
 from sluicemq.spark.reading import read
@@ -38,8 +38,8 @@ def profile(
     spark: SparkSession,
     topic: str | Sequence[str] = "#",
     *,
-    start: Position = timedelta(hours=1),
-    end: Position = LATEST,
+    start: PositionLike = timedelta(hours=1),
+    end: PositionLike = LATEST,
     archive: str | Path | None = None,
     **cluster: Unpack[Cluster],
 ) -> DataFrame:

@@ -13,13 +13,13 @@ from typing import Any, Unpack
 from pyspark.sql import SparkSession, Window
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
-from sluicemq.formats.moments import EARLIEST, LATEST, Position
+from sluicemq.formats.positions import EARLIEST, LATEST, PositionLike
 from sluicemq.spark.cluster import Cluster
 from sluicemq.spark.payloads.containers import NOT_FINITE, PADDING
 from sluicemq.spark.payloads.scalars import DATE_PATTERN
 from sluicemq.spark.reading import read
 
-_STARTS: tuple[Position, ...] = (timedelta(hours=1), timedelta(days=1), EARLIEST)
+_STARTS: tuple[PositionLike, ...] = (timedelta(hours=1), timedelta(days=1), EARLIEST)
 _LARGEST_PAYLOAD = 256 << 10
 """Larger payloads are not sampled, to spare the driver's memory."""
 _MOST_FIELDS = 200
@@ -35,8 +35,8 @@ def infer_schema(
     topic: str | Sequence[str] = "#",
     *,
     samples: int = 1_000,
-    start: Position | None = None,
-    end: Position = LATEST,
+    start: PositionLike | None = None,
+    end: PositionLike = LATEST,
     archive: str | Path | None = None,
     **cluster: Unpack[Cluster],
 ) -> str:

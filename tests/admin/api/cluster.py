@@ -142,7 +142,7 @@ class FakeCluster:
             self.retain(record)
         return 1_764_410_000_000
 
-    # admin.clients.payloads.PayloadReader
+    # admin.clients.administered.PayloadReader
 
     def read(self, topic: str, place: Place) -> PublishRecord:
         record = self._payloads[place.offset]

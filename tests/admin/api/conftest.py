@@ -13,13 +13,13 @@ from admin.api.caller import CSRF_HEADER
 from admin.api.services import Services
 from admin.cluster.sinks import SinkUrls
 from identity.database import open_database
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.api.cluster import FakeCluster
 from tests.admin.cluster.fakes import FakeParts
 
 PASSWORD = "a-long-password"
 
-LogIn = Callable[[Role], TestClient]
+LogIn = Callable[[UserRole], TestClient]
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def log_in(services: Services) -> LogIn:
     """Logs in with a cookie, as a user named after the role."""
     services.users.add("first", PASSWORD)
 
-    def log_in(role: Role) -> TestClient:
+    def log_in(role: UserRole) -> TestClient:
         services.users.add(role, PASSWORD, role)
         client = TestClient(create_app(services), base_url=f"http://testserver{PREFIX}")
         answer = client.post("/session", json={"name": role, "password": PASSWORD})
@@ -70,4 +70,4 @@ def log_in(services: Services) -> LogIn:
 @pytest.fixture
 def admin(log_in: LogIn) -> TestClient:
     """Logged in as an administrator."""
-    return log_in(Role.ADMINISTRATOR)
+    return log_in(UserRole.ADMINISTRATOR)

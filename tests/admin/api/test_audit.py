@@ -7,7 +7,7 @@ from unittest.mock import Mock
 from admin.api.auditing import _SHOWN
 from contracts import drain_record
 from identity.audit import AuditTrail
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD
 from tests.admin.cluster.fakes import COORDINATOR, GATEWAY
 
@@ -65,7 +65,7 @@ def test_entries_expire_after_their_writers_retention(services, monkeypatch):
 
 
 def test_a_node_is_drained_through_the_api(log_in, fakes, monkeypatch):
-    writer, operator = Mock(), log_in(Role.OPERATOR)
+    writer, operator = Mock(), log_in(UserRole.OPERATOR)
     monkeypatch.setattr("admin.cluster.maintenance.Writer", lambda _: writer)
     fakes.states.say(replace(GATEWAY, drain_rate=0.0), replace(GATEWAY, node="old"), COORDINATOR)
     assert operator.put("/nodes/gw1/drain", json={"rate": 5}).status_code == 202

@@ -9,7 +9,7 @@ from fastapi.testclient import TestClient
 
 from admin.api.app import PREFIX, create_app
 from admin.api.services import Services
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.api.conftest import LogIn
 
 OPEN = {("POST", "/session"), ("GET", "/session/first-run")}
@@ -36,15 +36,15 @@ def routes(services: Services) -> Iterator[tuple[str, str]]:
                 yield method.upper(), path.removeprefix(PREFIX)
 
 
-def needed(method: str, path: str) -> Role:
+def needed(method: str, path: str) -> UserRole:
     """The least role for a route."""
     if (method, path) in ADMINISTRATORS:
-        return Role.ADMINISTRATOR
-    return Role.VIEWER if method == "GET" or (method, path) in EVERYBODYS else Role.OPERATOR
+        return UserRole.ADMINISTRATOR
+    return UserRole.VIEWER if method == "GET" or (method, path) in EVERYBODYS else UserRole.OPERATOR
 
 
-@pytest.mark.parametrize("role", Role)
-def test_each_role_on_each_route(role: Role, log_in: LogIn, services: Services) -> None:
+@pytest.mark.parametrize("role", UserRole)
+def test_each_role_on_each_route(role: UserRole, log_in: LogIn, services: Services) -> None:
     browser = log_in(role)
     seen = 0
     for method, path in routes(services):

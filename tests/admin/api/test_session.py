@@ -9,7 +9,7 @@ from admin.api.attempts import PER_ADDRESS, PER_USER
 from admin.api.caller import COOKIE, CSRF_HEADER
 from admin.api.problems import MEDIA_TYPE
 from admin.api.services import Services
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD, LogIn
 
 
@@ -22,7 +22,7 @@ def test_a_fresh_install_rejects_logins_and_explains_setup(nobody: TestClient) -
 
 
 def test_login_and_logout(log_in: LogIn, services: Services) -> None:
-    browser = log_in(Role.VIEWER)
+    browser = log_in(UserRole.VIEWER)
     shown = browser.get("/session").json()
     assert (shown["user"], shown["role"]) == ("viewer", "viewer")
     token = browser.cookies[COOKIE]
@@ -32,7 +32,7 @@ def test_login_and_logout(log_in: LogIn, services: Services) -> None:
 
 
 def test_the_cookie_is_httponly_and_samesite(log_in: LogIn) -> None:
-    browser = log_in(Role.VIEWER)
+    browser = log_in(UserRole.VIEWER)
     answer = browser.post("/session", json={"name": "viewer", "password": PASSWORD})
     cookie = answer.headers["set-cookie"].lower()
     assert "httponly" in cookie
@@ -41,7 +41,7 @@ def test_the_cookie_is_httponly_and_samesite(log_in: LogIn) -> None:
 
 
 def test_csrf_is_rejected(log_in: LogIn) -> None:
-    browser = log_in(Role.OPERATOR)
+    browser = log_in(UserRole.OPERATOR)
     block = {"subject": "client-id", "value": "c"}
     right = browser.headers.pop(CSRF_HEADER)
     for token in (None, b"", b"wrong", right[:-1].encode(), "é".encode()):
@@ -53,7 +53,7 @@ def test_csrf_is_rejected(log_in: LogIn) -> None:
 
 
 def test_api_token_access_and_revocation(log_in: LogIn, services: Services) -> None:
-    browser = log_in(Role.OPERATOR)
+    browser = log_in(UserRole.OPERATOR)
     token = browser.post("/tokens", json={"name": "script"}).json()["token"]
     program = TestClient(
         create_app(services), base_url=f"http://x{PREFIX}", headers={"Authorization": f"Bearer {token}"}
@@ -69,7 +69,7 @@ def test_api_token_access_and_revocation(log_in: LogIn, services: Services) -> N
 
 
 def test_failed_logins_are_rate_limited(log_in: LogIn) -> None:
-    browser = log_in(Role.VIEWER)
+    browser = log_in(UserRole.VIEWER)
     for _ in range(PER_USER.amount):
         wrong = browser.post("/session", json={"name": "viewer", "password": "wrong-password"})
         assert wrong.status_code == 401
@@ -80,7 +80,7 @@ def test_failed_logins_are_rate_limited(log_in: LogIn) -> None:
 
 
 def test_change_own_password(log_in: LogIn) -> None:
-    browser = log_in(Role.VIEWER)
+    browser = log_in(UserRole.VIEWER)
     assert browser.put("/password", json={"old": "wrong-password", "new": "another-one"}).status_code == 403
     assert browser.put("/password", json={"old": PASSWORD, "new": "short"}).status_code == 422
     assert browser.put("/password", json={"old": PASSWORD, "new": "another-one"}).status_code == 204
@@ -89,7 +89,7 @@ def test_change_own_password(log_in: LogIn) -> None:
 
 
 def test_validation_errors_do_not_echo_the_password(log_in: LogIn) -> None:
-    answer = log_in(Role.ADMINISTRATOR).post(
+    answer = log_in(UserRole.ADMINISTRATOR).post(
         "/users", json={"name": ["x"], "role": "king", "password": "hunter2-hunter2"}
     )
     assert answer.status_code == 422
@@ -106,7 +106,7 @@ def test_first_run(nobody: TestClient, services: Services) -> None:
 
 def test_password_changes_are_limited_per_address(log_in, monkeypatch):
     monkeypatch.setattr(PER_ADDRESS, "amount", 1)
-    careless, other = log_in(Role.VIEWER), log_in(Role.OPERATOR)
+    careless, other = log_in(UserRole.VIEWER), log_in(UserRole.OPERATOR)
     elsewhere = TestClient(
         other.app, str(other.base_url), cookies=other.cookies, headers=other.headers, client=("127.0.0.2", 1)
     )

@@ -14,7 +14,7 @@ from websockets.sync.client import connect
 from admin.api.app import PREFIX, create_app
 from admin.api.server import MAX_HEAD_BYTES, MAX_WEBSOCKET_MESSAGE_BYTES, server_config
 from admin.api.size_limits import MAX_ANONYMOUS_BYTES, MAX_OPERATOR_BYTES, MAX_VIEWER_BYTES
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.api.conftest import PASSWORD
 
 
@@ -54,8 +54,8 @@ def test_the_body_limit_depends_on_the_role(address, services):
     for headers, limit, stated in (
         ({}, MAX_ANONYMOUS_BYTES, "64 KiB"),
         ({"Authorization": "Bearer wrong"}, MAX_ANONYMOUS_BYTES, "64 KiB"),
-        (bearer(services, Role.ADMINISTRATOR), MAX_OPERATOR_BYTES, "17 MiB"),
-        (bearer(services, Role.VIEWER), MAX_VIEWER_BYTES, "1 MiB"),
+        (bearer(services, UserRole.ADMINISTRATOR), MAX_OPERATOR_BYTES, "17 MiB"),
+        (bearer(services, UserRole.VIEWER), MAX_VIEWER_BYTES, "1 MiB"),
     ):
         for framed in (bytes, lambda size: iter([bytes(size)])):  # an iterator is sent chunked
             assert post(address, framed(limit), headers)[0] == 422
@@ -82,7 +82,7 @@ def test_the_head_is_limited_but_fits_the_longest_names(address):
 def test_websocket_messages_are_limited(address, services):
     for headers, limit in (
         ({}, MAX_ANONYMOUS_BYTES),
-        (bearer(services, Role.ADMINISTRATOR), MAX_WEBSOCKET_MESSAGE_BYTES),
+        (bearer(services, UserRole.ADMINISTRATOR), MAX_WEBSOCKET_MESSAGE_BYTES),
     ):
         with connect(f"ws://{address}/length", additional_headers=headers, proxy=None) as websocket:
             websocket.send("a" * limit)

@@ -199,7 +199,7 @@ async def test_a_live_backup_is_restored_once_after_an_interruption(copying, sta
     assert await resumed(address, "app1", 5) == numbered("a", 5)
 
 
-def test_an_unusable_backup_is_refused_before_anything_is_written(copying):
+def test_an_unusable_backup_is_rejected_before_anything_is_written(copying):
     copying.backup()
     manifest, identity = copying.folder / "manifest.json", copying.folder / "identity.jsonl.gz"
     for file, change, cause in (
@@ -217,8 +217,8 @@ def test_an_unusable_backup_is_refused_before_anything_is_written(copying):
     ):
         whole = file.read_bytes()
         file.write_bytes(change(whole)) if change else file.unlink()
-        refusal = copying.restore()
-        assert (refusal.status, cause in refusal.err) == (1, True), refusal
+        rejection = copying.restore()
+        assert (rejection.status, cause in rejection.err) == (1, True), rejection
         file.write_bytes(whole)
     assert "identity database is in use" in copying.restore(f"--database {copying.sluicemq.url}").err
     assert copying.restore().status == 0

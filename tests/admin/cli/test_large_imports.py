@@ -8,12 +8,12 @@ import pytest
 
 from identity.answers import Rules
 from identity.credentials import BasicCredentials
-from identity.credentials_export import export_credentials
-from identity.credentials_file import read_credentials
-from identity.csv_rows import MAX_IMPORT_BYTES
 from identity.database import open_database
 from identity.errors import DatabaseUnavailableError
 from identity.filter_rules import FILTER
+from identity.imports.credentials_export import export_credentials
+from identity.imports.credentials_file import read_credentials
+from identity.imports.csv_rows import MAX_IMPORT_BYTES
 from identity.passwords import hash_password
 from identity.patterns import MAX_PATTERN
 from identity.rules import MAX_PATTERNS

@@ -112,9 +112,9 @@ async def test_an_edge_is_removed_only_after_its_messages_are_forwarded(start, n
     publisher.client.drop()
     await edge.stop()
     async with asyncio.timeout(90):  # no coordinator has passed on its last report
-        while "is running" in (refusal := (await nodes("remove site")).err):
+        while "is running" in (rejection := (await nodes("remove site")).err):
             pass
-    assert "acknowledged messages that are not forwarded" in refusal
+    assert "acknowledged messages that are not forwarded" in rejection
     assert len(topics_of(cluster, ".site")) == 7
 
     await start("co2", "coordinator")

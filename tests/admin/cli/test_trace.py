@@ -10,8 +10,7 @@ from rich.console import Console
 from typer.testing import CliRunner
 
 from admin.cli.main import app
-from admin.cli.trace import parse_seconds
-from admin.cli.trace_view import MAX_KEPT, MAX_MESSAGES, TraceView
+from admin.cli.trace import MAX_KEPT, MAX_MESSAGES, TraceView, parse_seconds
 from admin.errors import UsageError
 
 

@@ -17,7 +17,7 @@ from contracts.application_progress import Progress
 from contracts.publish_record import MessageProperties, PublishRecord
 from contracts.retained_record import RetainedRecord
 from contracts.session_event import InboundExchange, Subscription
-from contracts.session_record import CONNECTED, OFFLINE, KeptWill, SessionRecord
+from contracts.session_record import CONNECTED, OFFLINE, SessionRecord, StoredWill
 from contracts.subscription_record import SubscriptionRecord
 from contracts.will_record import Will
 from sluicemq.formats.errors import RecordError
@@ -115,7 +115,7 @@ def test_will_and_progress_are_tracked_per_session() -> None:
     view.take(session_record.progress_key("id"), session_record.encode(progress))
     assert view.place("id") == ApplicationProgress(7, 4)
     for connection in ("c0", "c1"):
-        will = KeptWill(connection, Will(connection, b"1234"))
+        will = StoredWill(connection, Will(connection, b"1234"))
         headers = session_record.headers_of(will)
         view.take(session_record.will_key("id", connection), session_record.encode(will), headers)
     found = view.will("id")

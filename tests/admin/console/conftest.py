@@ -14,7 +14,7 @@ from playwright.sync_api import Browser
 
 from admin.cli.administration import LISTENING
 from identity.database import Database, open_database
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.users import Users
 from tests.browser import Visitor, running_browser
 
@@ -74,13 +74,17 @@ def visit(browser: Browser, console: Console) -> Iterator[Visit]:
     visitors: list[Visitor] = []
 
     def visit(
-        role: Role | None = Role.ADMINISTRATOR, place: str = "/", *, narrow: bool = False, dark: bool = False
+        role: UserRole | None = UserRole.ADMINISTRATOR,
+        place: str = "/",
+        *,
+        narrow: bool = False,
+        dark: bool = False,
     ) -> Visitor:
         visitor = Visitor(browser, console.url, narrow=narrow, dark=dark)
         visitors.append(visitor)
         if role is not None:
             users = Users(console.database)
-            for needed in (Role.ADMINISTRATOR, role):  # there is always one
+            for needed in (UserRole.ADMINISTRATOR, role):  # there is always one
                 if needed not in {user.name for user in users.list()}:
                     users.add(needed, PASSWORD, needed)
             visitor.log_in(role, PASSWORD, place)

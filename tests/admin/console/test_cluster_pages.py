@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from bench.browser import TIMEOUT_MS
-from identity.roles import Role
+from identity.roles import UserRole
 from tests.admin.console.conftest import Visit
 
 pytestmark = pytest.mark.timeout(600)
@@ -17,7 +17,7 @@ expect.set_options(timeout=TIMEOUT_MS)
 
 def test_inspect_and_manage_a_client(visit: Visit) -> None:
     """Find a client, view it, add a subscription, disconnect it and clear its session."""
-    visitor = visit(Role.OPERATOR, "/clients")
+    visitor = visit(UserRole.OPERATOR, "/clients")
     page = visitor.page
     expect(page.get_by_text("1–50 of 62")).to_be_visible()
     page.get_by_label("Search by client ID").fill("LAMP-07")
@@ -59,7 +59,7 @@ def test_inspect_and_manage_a_client(visit: Visit) -> None:
 
 
 def test_sorting_and_filtering(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/clients")
+    visitor = visit(UserRole.VIEWER, "/clients")
     page = visitor.page
     first = page.get_by_role("row").nth(1)
     page.get_by_role("button", name="Client ID").click()
@@ -75,7 +75,7 @@ def test_sorting_and_filtering(visit: Visit) -> None:
 
 def test_retained_messages(visit: Visit) -> None:
     """One is read, and deleted; another is published."""
-    visitor = visit(Role.OPERATOR, "/retained")
+    visitor = visit(UserRole.OPERATOR, "/retained")
     page = visitor.page
     visitor.button("Read: lamps/1/state").click()
     expect(visitor.dialog()).to_contain_text('"level": 1')
@@ -95,7 +95,7 @@ def test_retained_messages(visit: Visit) -> None:
 
 
 def test_route_test(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/route-test?topic=lamps/00/set")
+    visitor = visit(UserRole.VIEWER, "/route-test?topic=lamps/00/set")
     visitor.button("Test").click()
     expect(visitor.page.get_by_text("1 client would receive it.")).to_be_visible()
     expect(visitor.row("lamp-00")).to_contain_text("Connected")
@@ -108,7 +108,7 @@ def test_route_test(visit: Visit) -> None:
 
 
 def test_the_chart_updates(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER)
+    visitor = visit(UserRole.VIEWER)
     chart = visitor.page.get_by_role("img", name="Chart: Messages per second, over")
     expect(chart.locator("svg path").first).to_be_attached()
     before = chart.inner_html()
@@ -119,7 +119,7 @@ def test_the_chart_updates(visit: Visit) -> None:
 
 
 def test_history_and_cluster_pages(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/history")
+    visitor = visit(UserRole.VIEWER, "/history")
     page = visitor.page
     chart = page.get_by_role("img", name="Chart: Messages, per second")
     expect(chart.locator("svg path").first).to_be_attached()
@@ -147,7 +147,7 @@ def test_history_and_cluster_pages(visit: Visit) -> None:
 
 def test_authentication_providers(visit: Visit) -> None:
     """The order is stored, and disabling the last provider needs confirmation."""
-    visitor = visit(Role.ADMINISTRATOR, "/providers")
+    visitor = visit(UserRole.ADMINISTRATOR, "/providers")
     page = visitor.page
     visitor.button("Settings: jwt").click()
     expect(visitor.dialog().get_by_role("button", name="Save")).to_be_visible()
@@ -162,7 +162,7 @@ def test_authentication_providers(visit: Visit) -> None:
 
 @pytest.mark.parametrize("console", [["it has stalled"]], indirect=True)
 def test_failing_components(visit):
-    visitor = visit(Role.VIEWER)
+    visitor = visit(UserRole.VIEWER)
     page = visitor.page
     for component in ("Gateway gw1", "Router east", "Sink sluicemq-sink"):
         expect(page.get_by_text(f"{component} fails its work check: it has stalled.")).to_be_visible()
@@ -178,7 +178,7 @@ def test_failing_components(visit):
 
 
 def test_system_topics_are_hidden_until_asked_for(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/retained")
+    visitor = visit(UserRole.VIEWER, "/retained")
     expect(visitor.row("lamps/0/state")).to_be_visible()
     expect(visitor.row("$SYS")).to_have_count(0)
     visitor.page.get_by_role("checkbox", name="Show $SYS").click()
@@ -186,22 +186,22 @@ def test_system_topics_are_hidden_until_asked_for(visit: Visit) -> None:
 
 
 def test_a_session_links_to_its_credentials(visit: Visit) -> None:
-    link = visit(Role.VIEWER, "/client?id=away").page.get_by_role("link", name="room-1")
+    link = visit(UserRole.VIEWER, "/client?id=away").page.get_by_role("link", name="room-1")
     expect(link).to_have_attribute("href", "/console/credentials?search=room-1")
 
 
 def test_the_node_list_shows_an_edges_spool(visit: Visit) -> None:
-    expect(visit(Role.VIEWER, "/nodes").row("edge1")).to_contain_text("1,200")
+    expect(visit(UserRole.VIEWER, "/nodes").row("edge1")).to_contain_text("1,200")
 
 
 def test_share_groups_of_devices_are_listed(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/shared-subscriptions")
+    visitor = visit(UserRole.VIEWER, "/shared-subscriptions")
     visitor.row("jobs/#").get_by_role("link", name="1").click()
     expect(visitor.row("$share/g/jobs/#")).to_contain_text("lamp-00")
 
 
 def test_a_drain_is_listed_in_the_audit_trail(visit: Visit) -> None:
-    visitor = visit(Role.ADMINISTRATOR, "/nodes")
+    visitor = visit(UserRole.ADMINISTRATOR, "/nodes")
     visitor.button("Drain: gw1").click()
     visitor.dialog().get_by_label("Clients per second").fill("25")
     visitor.dialog().get_by_role("button", name="Drain").click()

@@ -9,8 +9,8 @@ from admin.console.navigation import MENU
 from bench.browser import TIMEOUT_MS
 from identity.block_list import Block, Subject
 from identity.blocked import BlockedClients
-from identity.credentials_file import read_credentials
-from identity.roles import Role
+from identity.imports.credentials_file import read_credentials
+from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
 
@@ -39,7 +39,7 @@ def furnished(console: Console) -> None:
 @pytest.mark.parametrize("kind", ["", "narrow", "dark"])
 def test_every_page_is_accessible_and_fits_its_width(visit: Visit, kind: str) -> None:
     """Each page has one heading, labelled controls, no errors and no horizontal overflow."""
-    visitor = visit(Role.ADMINISTRATOR, narrow=kind == "narrow", dark=kind == "dark")
+    visitor = visit(UserRole.ADMINISTRATOR, narrow=kind == "narrow", dark=kind == "dark")
     page = visitor.page
     for path in PATHS if kind != "dark" else _DARK:
         visitor.go(path)

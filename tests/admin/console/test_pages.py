@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from bench.browser import TIMEOUT_MS
 from identity.answers import Rules
 from identity.credentials import X509Credentials
-from identity.roles import Role
+from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
 
@@ -24,7 +24,7 @@ def test_first_run_login_and_logout(visit: Visit, console: Console) -> None:
     page = visitor.page
     page.goto(f"{console.url}/")
     expect(page.get_by_text("sluicemq users add")).to_be_visible()
-    visit(Role.ADMINISTRATOR)  # the first user
+    visit(UserRole.ADMINISTRATOR)  # the first user
     page.goto(f"{console.url}/console/credentials?search=x")
     expect(page).to_have_url(re.compile("/console/login"))
     expect(page.get_by_text("sluicemq users add")).to_be_hidden()
@@ -53,7 +53,7 @@ def test_no_open_redirect(visit: Visit, console: Console) -> None:
 
 def test_credentials(visit: Visit) -> None:
     """Create, search, test, change and remove credentials; the form shows errors."""
-    visitor = visit(Role.OPERATOR, "/credentials")
+    visitor = visit(UserRole.OPERATOR, "/credentials")
     page = visitor.page
     visitor.button("New credentials").click()
     form = visitor.dialog()
@@ -102,7 +102,7 @@ def test_credentials(visit: Visit) -> None:
 
 def test_import(visit: Visit) -> None:
     """An import is atomic, and long lists are paginated."""
-    visitor = visit(Role.OPERATOR, "/credentials")
+    visitor = visit(UserRole.OPERATOR, "/credentials")
     page = visitor.page
     lines = ["Name,Username,Pub auth rule patterns"] + [f"bulk-{n:03},bulk-{n},a" for n in range(120)]
     visitor.button("Import").click()
@@ -123,7 +123,7 @@ def test_import(visit: Visit) -> None:
 
 
 def test_users_tokens_and_blocks(visit: Visit) -> None:
-    visitor = visit(Role.ADMINISTRATOR, "/users")
+    visitor = visit(UserRole.ADMINISTRATOR, "/users")
     page = visitor.page
     visitor.button("New user").click()
     form = visitor.dialog()
@@ -154,7 +154,7 @@ def test_users_tokens_and_blocks(visit: Visit) -> None:
 
 
 def test_a_viewer_changes_nothing(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER, "/credentials")
+    visitor = visit(UserRole.VIEWER, "/credentials")
     page = visitor.page
     expect(visitor.button("New credentials")).to_be_hidden()
     expect(page.get_by_role("link", name="Users")).to_be_hidden()
@@ -164,7 +164,7 @@ def test_a_viewer_changes_nothing(visit: Visit) -> None:
 
 def test_keyboard_navigation(visit: Visit) -> None:
     """The first tab stop skips to the content; a dialog takes focus, Enter submits it, Escape closes it."""
-    visitor = visit(Role.ADMINISTRATOR, "/blocked")
+    visitor = visit(UserRole.ADMINISTRATOR, "/blocked")
     page = visitor.page
     page.keyboard.press("Tab")
     expect(page.locator(":focus")).to_have_text("Skip to the content")
@@ -182,7 +182,7 @@ def test_keyboard_navigation(visit: Visit) -> None:
 
 
 def test_the_theme_persists(visit: Visit) -> None:
-    visitor = visit(Role.VIEWER)
+    visitor = visit(UserRole.VIEWER)
     page = visitor.page
     expect(page.locator("body")).to_have_class(re.compile("body--light"))
     page.get_by_role("combobox", name="Theme").click()
@@ -197,7 +197,7 @@ def test_the_theme_persists(visit: Visit) -> None:
 def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hall/1", common_name="hall"))
-    visitor = visit(Role.OPERATOR, "/credentials?search=hall")
+    visitor = visit(UserRole.OPERATOR, "/credentials?search=hall")
     visitor.button("Change: hall/1").click()
     form = visitor.dialog()
     form.get_by_label("May publish to", exact=True).click()
@@ -229,7 +229,7 @@ def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console)
     stored = StoredCredentials(console.database)
     rules = Rules(("(?filter)a/#", "b/.*", "(?deny)a/secret"), ())
     stored.add(X509Credentials(name="mixed", common_name="mixed", rules=rules))
-    visitor = visit(Role.OPERATOR, "/credentials?search=mixed")
+    visitor = visit(UserRole.OPERATOR, "/credentials?search=mixed")
     expect(visitor.row("mixed")).to_contain_text("denied: a/secret")
     expect(visitor.row("mixed")).not_to_contain_text("(?")
     visitor.button("Change: mixed").click()
@@ -247,7 +247,7 @@ def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console)
 def test_the_withhold_rule_survives_an_edit(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hub", common_name="hub", rules=Rules((), ("(?filter)a", "(?withhold)"))))
-    visitor = visit(Role.OPERATOR, "/credentials?search=hub")
+    visitor = visit(UserRole.OPERATOR, "/credentials?search=hub")
     expect(visitor.row("hub")).to_contain_text("withheld")
     visitor.button("Change: hub").click()
     form = visitor.dialog()

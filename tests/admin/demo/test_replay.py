@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.replay import Outcome, Subscriber, _connect, deliveries_of
-from admin.demo.verdict import Verdict
+from admin.demo.verdict import SubscriptionResult
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Publish
 
@@ -29,7 +29,7 @@ def test_a_subscriber_is_complete_with_the_end_of_its_last_topic() -> None:
 
 
 def test_an_outcome_passes_only_if_every_check_does() -> None:
-    good, bad = Verdict("a", 0, 2, 2, 0, 0, 0), Verdict("a", 0, 2, 1, 0, 0, 0)
+    good, bad = SubscriptionResult("a", 0, 2, 2, 0, 0, 0), SubscriptionResult("a", 0, 2, 1, 0, 0, 0)
     assert Outcome([good, good], 2, 2, 1.0).holds
     assert not Outcome([good, bad], 2, 2, 1.0).holds
     assert not Outcome([good, good], 2, 1, 1.0).holds

@@ -9,13 +9,13 @@ from rich.console import Console
 
 from admin.demo.replay import Outcome
 from admin.demo.report import closing_line, closing_table, pause_line, shown_progress
-from admin.demo.verdict import Verdict
+from admin.demo.verdict import SubscriptionResult
 
-GOOD = Verdict("a/+", 1, 1000, 1000, 0, 0, 0, (0.002, 0.0255))
+GOOD = SubscriptionResult("a/+", 1, 1000, 1000, 0, 0, 0, (0.002, 0.0255))
 BAD = replace(GOOD, delivered=998, duplicates=3, late=4, wrong=5)
 
 
-def rendered(*verdicts: Verdict, acknowledged: int = 1000) -> str:
+def rendered(*verdicts: SubscriptionResult, acknowledged: int = 1000) -> str:
     console = Console(file=io.StringIO(), width=120)
     outcome = Outcome(list(verdicts), 1000, acknowledged, 5.0)
     console.print(closing_table(outcome))

@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from admin.demo.verdict import Arrival, Sent, Verdict, judge, longest_pause
+from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
 
 SENT = [
     Sent(topic, f"{topic}{number}".encode(), at=float(number))
@@ -21,7 +21,7 @@ def arrivals(filter: str = "a/b", qos: int = 1, delay: float = 0.5) -> list[Arri
     return [Arrival(each.topic, each.payload, qos, each.at + delay) for each in SENT if each.topic in topics]
 
 
-def verdict(came: list[Arrival], filter: str = "a/b") -> Verdict:
+def verdict(came: list[Arrival], filter: str = "a/b") -> SubscriptionResult:
     return judge(filter, 1, SENT, came)
 
 

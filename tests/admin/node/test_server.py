@@ -17,7 +17,7 @@ from kafkaio.groups import stalls
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from sluicemq.kafka.errors import KafkaNotReadyError
-from telemetry.node import component_health
+from telemetry.node import status_reporter as component_health
 from telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually

@@ -7,8 +7,8 @@ import pytest
 from admin.errors import PartError
 from admin.stack.embedded import Stack
 from admin.stack.ports import LOOPBACK, free_ports
-from routing.metrics import RouterMetrics
-from routing.router_stats import STANDBY, RouterStats
+from routing.supervision.metrics import RouterMetrics
+from routing.supervision.router_stats import STANDBY, RouterStats
 from telemetry.server import serving
 
 

@@ -42,7 +42,7 @@ def is_gone(pid: int) -> bool:
 
 
 def test_ready_mark_is_detected_and_output_is_logged(supervisor: Supervisor) -> None:
-    supervisor.start(Part("a", program("print('before')", READY, WAIT), marks=("READY",)))
+    supervisor.start(Part("a", program("print('before')", READY, WAIT), milestones=("READY",)))
     assert supervisor.wait_for("a", "READY", 20) == "now"
     assert (supervisor.logs / "a.log").read_text() == "before\nREADY now\n"
     assert supervisor.names == ["a"]
@@ -50,12 +50,12 @@ def test_ready_mark_is_detected_and_output_is_logged(supervisor: Supervisor) -> 
 
 def test_a_mark_is_detected_after_a_log_prefix(supervisor: Supervisor) -> None:
     shown = program("print('12 INFO not READY', flush=True)", "print('12 INFO READY', flush=True)", WAIT)
-    supervisor.start(Part("a", shown, marks=("READY",), stamp=r"\d+ INFO "))
+    supervisor.start(Part("a", shown, milestones=("READY",), stamp=r"\d+ INFO "))
     assert supervisor.wait_for("a", "READY", 20) == ""
 
 
 def test_a_killed_component_is_restarted(supervisor: Supervisor) -> None:
-    supervisor.start(Part("a", program(READY, WAIT), marks=("READY",)))
+    supervisor.start(Part("a", program(READY, WAIT), milestones=("READY",)))
     supervisor.wait_for("a", "READY", 20)
     first = supervisor.pid("a")
     supervisor.signal("a", signal.SIGKILL)
@@ -65,13 +65,13 @@ def test_a_killed_component_is_restarted(supervisor: Supervisor) -> None:
 
 
 def test_a_component_that_cannot_start_is_reported(supervisor: Supervisor) -> None:
-    supervisor.start(Part("a", program("raise SystemExit('no such thing')"), marks=("READY",)))
+    supervisor.start(Part("a", program("raise SystemExit('no such thing')"), milestones=("READY",)))
     with pytest.raises(PartError, match=rf"a died {MAX_FALSE_STARTS} times .*no such thing.*a\.log"):
         supervisor.wait_for("a", "READY", 60)
 
 
 def test_a_startup_timeout_is_reported(supervisor: Supervisor) -> None:
-    supervisor.start(Part("a", program(WAIT), marks=("READY",)))
+    supervisor.start(Part("a", program(WAIT), milestones=("READY",)))
     with pytest.raises(PartError, match="not ready within 0 s"):
         supervisor.wait_for("a", "READY", 0.01)
 
@@ -100,7 +100,7 @@ def test_stop_is_in_reverse_order_and_final(tmp_path: Path) -> None:
     with Supervisor(tmp_path) as supervisor:
         for name in "abc":
             command = [*program(stops.format(name), READY, "signal.pause()"), str(order)]
-            supervisor.start(Part(name, command, marks=("READY",)))
+            supervisor.start(Part(name, command, milestones=("READY",)))
             supervisor.wait_for(name, "READY", 20)
         pids = [supervisor.pid(name) for name in "abc"]
         supervisor.stop()
@@ -112,7 +112,7 @@ def test_stop_is_in_reverse_order_and_final(tmp_path: Path) -> None:
 @pytest.mark.parametrize("paused", [False, True])
 def test_a_component_that_ignores_sigterm_is_killed(tmp_path: Path, paused: bool) -> None:
     with Supervisor(tmp_path) as supervisor:
-        supervisor.start(Part("a", program(DEAF, READY, WAIT), marks=("READY",), stop_timeout=0.1))
+        supervisor.start(Part("a", program(DEAF, READY, WAIT), milestones=("READY",), stop_timeout=0.1))
         supervisor.wait_for("a", "READY", 20)
         pid = supervisor.pid("a")
         if paused:
@@ -125,7 +125,7 @@ def test_child_processes_end_with_their_component(tmp_path: Path) -> None:
         f"import subprocess, sys; print('READY', subprocess.Popen({program(DEAF, WAIT)!r}).pid, flush=True)"
     )
     with Supervisor(tmp_path) as supervisor:
-        supervisor.start(Part("a", program(grandchild, WAIT), marks=("READY",)))
+        supervisor.start(Part("a", program(grandchild, WAIT), milestones=("READY",)))
         first = int(supervisor.wait_for("a", "READY", 20))
         os.kill(supervisor.pid("a"), signal.SIGKILL)
         supervisor.wait_for_restart("a", 0, "READY", 20)

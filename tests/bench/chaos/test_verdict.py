@@ -3,7 +3,7 @@
 import pytest
 
 from bench.chaos.messages import Message, number_of
-from bench.chaos.verdict import Arrival, SessionCheck, Verdict
+from bench.chaos.verdict import Arrival, SessionCheck, SubscriberResult
 
 
 class Session:
@@ -11,7 +11,7 @@ class Session:
 
     def __init__(self, qos, granted=2, early=0):
         self.messages = [Message("t", number, qos, 0, ["gw1"], acknowledged_at=1) for number in range(5)]
-        self.qos, self.verdict, self.reported = min(qos, granted), Verdict("s"), []
+        self.qos, self.verdict, self.reported = min(qos, granted), SubscriberResult("s"), []
         self.published = {"t": self.messages[:early]}
         self.check = SessionCheck(self.verdict, {"t": self.qos}, self.published, self.reported.append)
         self.check.subscribed()

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from bench.load.recording import Moment, Recording, between
+from bench.load.recording import LogPosition, Recording, between
 
-MOMENTS: list[Moment] = [
+MOMENTS: list[LogPosition] = [
     (10.0, 100, {"gw": 0.0, "generator": 0.0}),
     (11.0, 300, {"gw": 0.5, "generator": 0.1}),
     (13.0, 400, {"gw": 0.7, "generator": 0.5}),
@@ -32,8 +32,8 @@ async def test_recording_starts_at_construction() -> None:
     done = iter(range(7, 10_000))
     recording = Recording({}, lambda: next(done))
     await recording.go_on(0.25)
-    assert recording.moments[0][1] == 7
+    assert recording.samples[0][1] == 7
     assert recording.seconds >= 0.25
-    assert recording.measured()["messages"] == len(recording.moments) - 1
+    assert recording.measured()["messages"] == len(recording.samples) - 1
     assert recording.measured()["seconds"] == recording.seconds
     assert set(recording.measured()["cpu"]) == {"generator"}

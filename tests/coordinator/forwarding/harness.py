@@ -13,7 +13,7 @@ from contracts.kafka_topics import KafkaTopics
 from contracts.link import messages
 from contracts.link.port import Log, Result
 from contracts.persisted_log import PartitionFold, Position, Repeats
-from coordinator.forwarding.cursor import Cursor, decode_record
+from coordinator.forwarding.cursor import PersistedLogCursor, decode_record
 from coordinator.forwarding.outlets import Outlets
 from coordinator.forwarding.partition import ForwardedPartition
 from coordinator.forwarding.ranges import OffsetRangeReader
@@ -70,7 +70,7 @@ class World:
         start = (
             self.store.partition_position(0) if has_store else Position(len(self.log), Repeats().to_json())
         )
-        cursor = Cursor(0, start, Counters())
+        cursor = PersistedLogCursor(0, start, Counters())
         outlets = Outlets(TOPICS, self.services, self)
         self.forwarders.append(ForwardedPartition(cursor, self.store, self._ranges, outlets, len(self.log)))
 
@@ -126,7 +126,11 @@ class Edge:
     def __init__(self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False):
         self.world, self.result, self.fenced_logs = world, Result(), set(Log)
         self.returned, self.return_result = [], Result()
-        self.local, self.marks, self.counters = LocalSubscriptions(), DeduplicationOffsets(), Counters()
+        self.local, self.deduplication, self.counters = (
+            LocalSubscriptions(),
+            DeduplicationOffsets(),
+            Counters(),
+        )
         services = world.services if is_local else Services()
         forwarder = SimpleNamespace(partition=lambda _: world.forwarders[-1], on_assigned=lambda _: None)
         self.relay = Relay(services, TOPICS.of_attachments(1), world, forwarder if is_local else None)
@@ -135,10 +139,10 @@ class Edge:
             node=node, connection="unused", topics=TOPICS, max_queued=max_queued, max_queued_bytes=max_bytes
         )
         context = SimpleNamespace(
-            config=config, boot="boot", counters=self.counters, link=self.link, messages=self
+            config=config, incarnation="boot", counters=self.counters, link=self.link, messages=self
         )
         self.devices = Devices(
-            context, self.local, Streams(context, self.marks, SimpleNamespace(active=None))
+            context, self.local, Streams(context, self.deduplication, SimpleNamespace(active=None))
         )
         world.edges.append(self)
 
@@ -185,8 +189,9 @@ class Edge:
 
     def answer(self, *packets):
         for event in self.client.answer(*packets):
-            handle = self.devices.completed if isinstance(event, DeliveryCompleted) else self.devices.received
-            handle(self.client, event)
+            feed = self.client.feed
+            handle = feed.completed if isinstance(event, DeliveryCompleted) else feed.received
+            handle(event)
 
     async def next(self):
         await self.world.run()

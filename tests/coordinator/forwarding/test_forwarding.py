@@ -115,7 +115,7 @@ async def test_a_slow_client_is_sent_one_window_and_loses_nothing(world, limit):
     expected = world.route(100, padding=1_000)
     await world.run()
     assert sum(len(record.value) for record in sent_to(edge)) < 30_000
-    assert edge.marks.floors() == (99,)
+    assert edge.deduplication.floors() == (99,)
     gate.room = 1_000
     edge.devices.pump(edge.client)
     assert await edge.drain() == expected
@@ -277,7 +277,7 @@ async def test_the_confirmation_separates_the_queue_from_later_subscriptions(wor
     world.move_partition()
     world.held.add(TOPICS.persisted)
     edge.open()
-    edge.devices.when_confirmed(edge.client, lambda: floors.append(edge.marks.floors()))
+    edge.devices.when_confirmed(edge.client, lambda: floors.append(edge.deduplication.floors()))
     await world.run()
     world.held.clear()
     await world.run()

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from contracts.link.leases import EdgeRecord
-from coordinator.intake import expiry
+from coordinator.intake import service as expiry
 from coordinator.intake.sources import Uplink
 from kafkaio import KafkaError, KafkaException
 

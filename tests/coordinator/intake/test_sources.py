@@ -17,7 +17,7 @@ from contracts.link.leases import (
 from contracts.link.port import FENCED, InboundMessage, Log, Result
 from contracts.session_event import CommandGiven, ConnectionEnded
 from coordinator.intake.sources import MAX_FENCED, Effects, Uplink
-from coordinator.publishing.batch_publisher import Prepared
+from coordinator.publishing.records import Prepared
 from edge.gateway.link.uplink import UplinkWriter
 from kafkaio import Message
 

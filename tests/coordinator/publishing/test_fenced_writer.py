@@ -9,9 +9,9 @@ import pytest
 from contracts.link.port import FENCED
 from contracts.session_event import DisconnectWanted, encode_disconnect
 from coordinator.fencing import node_transactional_id
-from coordinator.publishing.batch_publisher import Prepared
 from coordinator.publishing.fenced_writer import FencedWriter
 from coordinator.publishing.node_transactions import NodeTransactions, Record
+from coordinator.publishing.records import Prepared
 from kafkaio.clients import new_producer
 from kafkaio.topics import create_topics
 from kafkaio.transactions import fencing_producer, transaction

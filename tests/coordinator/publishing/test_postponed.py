@@ -57,18 +57,6 @@ async def test_a_publish_waits_in_order_until_its_routes_fit():
     assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
 
 
-async def test_a_waiting_will_is_left_to_the_owner_when_the_session_is_lost():
-    setting = fleet(20_000)
-    setting.connection.will = Publish(TOPIC, b"will", 1)
-    setting.submit(setting.connection.will)
-    setting.release()
-    assert setting.connection.held_bytes
-    setting.connection.is_given_up = True
-    await eventually(lambda: setting.waiting, "the retry")
-    setting.release()
-    assert (payloads(setting), setting.connection.is_will_left, setting.ingress.held_bytes) == ([], True, 0)
-
-
 async def test_waiting_publishes_are_bounded_and_pause_no_other_client():
     setting = fleet(20_000, max_held=65_536)
     clients = [FakeConnection(str(number)) for number in range(33)]

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from contracts.session_event import Granted, InboundExchange, Refused, Subscription, encode
+from contracts.session_event import Granted, InboundExchange, Rejected, Subscription, encode
 from contracts.session_subscriptions import portions_of
-from coordinator.sessions.answers import parts_of
+from coordinator.sessions.transactions import parts_of
 
 
 def test_a_small_answer_is_one_record() -> None:
     for answer in (
-        Refused("c", 0x8E),
+        Rejected("c", 0x8E),
         Granted("id", "c", False, 0),
         Granted("id", "c", True, 9, (Subscription("a"),)),
     ):

@@ -18,9 +18,10 @@ from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
-from contracts.will_record import Will as StoredWill
+from contracts.will_record import Will as WillRecord
 from contracts.will_record import will_header
 from coordinator.logs import report
+from coordinator.sessions.will_publications import WillPublications
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.publish.headers import message_properties
 from edge.mqtt.packets import Connect, Subscription, Will
@@ -285,7 +286,7 @@ def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> Connect
     kept = Connect("id", V5, will=Will(topic, will.pop("payload", b"gone"), 1, **will)).will
     assert kept is not None
     properties = property_headers(replace(message_properties(kept.properties), published_at_ms=None))
-    waiting = StoredWill(
+    waiting = WillRecord(
         topic, kept.payload, (("client-id", b"id"), QOS_HEADERS[1], RETAIN_HEADERS[kept.retain], *properties),
         kept.properties.will_delay_interval or 0,
     )  # fmt: skip
@@ -351,6 +352,27 @@ async def test_a_lost_gateways_wills_are_published_once(
     assert b"gw2" in (headers[4][1] or b"")
 
 
+@pytest.mark.parametrize("nodes", [["gw1"], ["gw1", "gw2"]], ids=["alone", "together"])
+async def test_the_last_gateways_publish_their_wills_before_they_stop(
+    nodes, start, cluster, unique, monkeypatch
+):
+    """More than one batch of a slow owner."""
+    prepare = WillPublications.prepare
+    monkeypatch.setattr(WillPublications, "prepare", lambda *given: time.sleep(2) or prepare(*given))
+    monkeypatch.setattr("coordinator.sessions.service._APPLY_SECONDS", 120)
+    started, topic, watch = await asyncio.gather(*map(start, nodes)), unique("last"), Watch(cluster)
+    names = [f"{topic}-{number}" for number in range(1_200)]
+    clients = await asyncio.gather(
+        *(
+            join(started[number % len(nodes)][1], name, will=Will(topic, name.encode(), 1))
+            for number, name in enumerate(names)
+        )
+    )
+    await asyncio.gather(*(gateway.stop() for gateway, _ in started))
+    await asyncio.gather(*(client.ended for client in clients))
+    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+
+
 @pytest.mark.usefixtures("two")
 async def test_a_delayed_will_survives_its_gateways_shutdown(
     start: Starting, cluster: Cluster, unique: Callable[[str], str]
@@ -375,7 +397,7 @@ async def test_a_connection_unknown_to_its_gateway_is_released(
     """The node reports that it has no such connection, and the owner accepts the client."""
     gateway, address = await start("gw3")
     name = unique("u")
-    ghost = ConnectRequested("gw3", gateway.edge.context.boot, "c-ghost", False, 0, 5, "DEVICE", 0)
+    ghost = ConnectRequested("gw3", gateway.edge.context.incarnation, "c-ghost", False, 0, 5, "DEVICE", 0)
     durable = Durable()
     SessionEvents(gateway.edge.context.link).send(name, ghost, durable.one())
     await durable.all()

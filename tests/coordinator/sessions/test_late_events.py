@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Refused
+from contracts.session_event import DEVICE, ConnectionEnded, ConnectRequested, Rejected
 from coordinator.sessions.effects import Answer
 from coordinator.sessions.ownership import Ownership
 
@@ -33,7 +33,7 @@ def test_a_late_connect_yields_to_a_newer_connection(history, late):
     ownership = after(*history)
     before = ownership.session("id")
     effects = ownership.apply("id", replace(late, clean_start=True), 30_000)
-    assert effects == [Answer(late.node, "id", Refused(late.connection, 0x8E))]
+    assert effects == [Answer(late.node, "id", Rejected(late.connection, 0x8E))]
     assert ownership.session("id") == before
 
 

@@ -19,7 +19,7 @@ from contracts.session_event import (
     ExchangeReleased,
     Granted,
     InboundExchange,
-    Refused,
+    Rejected,
     SessionEvent,
     Subscribed,
     Subscription,
@@ -97,8 +97,8 @@ def said(effects: Sequence[Effect]) -> list[str]:
         if isinstance(effect, Answer) and isinstance(effect.answer, Granted):
             present = " present" if effect.answer.session_present else ""
             words.append(f"grant {effect.answer.connection}@{effect.node}{present}")
-        elif isinstance(effect, Answer) and isinstance(effect.answer, Refused):
-            words.append(f"refuse {effect.answer.connection}@{effect.node}")
+        elif isinstance(effect, Answer) and isinstance(effect.answer, Rejected):
+            words.append(f"reject {effect.answer.connection}@{effect.node}")
         elif isinstance(effect, Disconnect):
             words.append(f"disconnect {effect.wanted.connection}@{effect.node}")
         elif isinstance(effect, Unsubscribe):
@@ -110,7 +110,7 @@ def said(effects: Sequence[Effect]) -> list[str]:
         elif isinstance(effect, RemoveTopic):
             words.append("remove topic")
         elif isinstance(effect, PublishWill):
-            words.append(f"will of {effect.kept.connection}")
+            words.append(f"will of {effect.stored.connection}")
         elif isinstance(effect, Reply):
             words.append(f"{effect.answer.outcome} {effect.answer.reasons}")
     return words
@@ -155,7 +155,7 @@ CASES: dict[str, tuple[list[SessionEvent], list[str]]] = {
     ),
     "a third one": (
         [connect("a"), connect("b", "gw2"), connect("c", "gw3")],
-        ["disconnect a@gw1", "refuse b@gw2"],
+        ["disconnect a@gw1", "reject b@gw2"],
     ),
     "the third one is accepted": (
         [connect("a"), connect("b", "gw2"), connect("c", "gw3"), ended("a")],
@@ -589,7 +589,7 @@ def test_will_delay_is_compared_with_the_connect_time_not_the_grant_time(
 def test_a_will_that_its_lost_gateway_was_about_to_publish_is_looked_for() -> None:
     ownership, _ = run(willing("a", expiry=60, delay=10), WillBegun("a", 7), WillBegun("other", 9))
     [will] = [effect for effect in ownership.lose(GW1, 5_000) if isinstance(effect, PublishWill)]
-    assert will.kept.begun_at_ms == 7
+    assert will.stored.begun_at_ms == 7
 
 
 def test_loss_and_expiry_publish_wills_in_batches() -> None:

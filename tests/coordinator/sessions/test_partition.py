@@ -11,7 +11,7 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
-    Refused,
+    Rejected,
     Subscribed,
     Subscription,
     Unsubscribed,
@@ -78,5 +78,5 @@ def test_a_late_tombstone_is_undone_for_an_offline_session(owned):
 def test_a_withdrawn_connect_takes_nothing_over(owned):
     before, late = owned.ownership.session("id"), ("edge1", "boot", "late")
     effects = decide(owned, ConnectRequested(*late, True, 0, 5, DEVICE, 0), ConnectionEnded(*late, None, 0))
-    assert effects == [Answer("edge1", "id", Refused("late", 0x88))]
+    assert effects == [Answer("edge1", "id", Rejected("late", 0x88))]
     assert owned.ownership.session("id") == before

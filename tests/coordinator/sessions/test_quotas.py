@@ -13,7 +13,7 @@ from contracts.session_event import (
     ConnectionEnded,
     ConnectRequested,
     Granted,
-    Refused,
+    Rejected,
 )
 from coordinator.sessions.effects import Answer
 from coordinator.sessions.ownership import Ownership
@@ -40,7 +40,7 @@ class Setting:
         own = [answer for answer in answers if answer.connection == event.connection]
         if not own:
             return -1
-        return own[0].reason_code if isinstance(own[0], Refused) else None
+        return own[0].reason_code if isinstance(own[0], Rejected) else None
 
     def end(self, client_id: str) -> list[object]:
         """End the client's connection; returns the effects."""

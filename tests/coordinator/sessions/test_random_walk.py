@@ -402,8 +402,8 @@ class World:
                 self.gateways[effect.node].disconnects.append(effect.wanted)
             elif isinstance(effect, PublishWill):
                 # A will that its gateway published is found, because it was announced first.
-                if effect.kept.begun_at_ms is None or not self.wills.published[effect.kept.connection]:
-                    self.wills.publish(effect.kept.connection)
+                if effect.stored.begun_at_ms is None or not self.wills.published[effect.stored.connection]:
+                    self.wills.publish(effect.stored.connection)
             elif isinstance(effect, Answer):
                 if isinstance(effect.answer, Granted):
                     self.check(effect.answer)

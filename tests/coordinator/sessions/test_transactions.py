@@ -97,7 +97,7 @@ def test_responses_for_unavailable_topics_wait_and_stop_no_others(brokers, commi
     healthy, offline = map(TOPICS.session_responses, ("gw1", "gw2"))
     for topic in (offline, TOPICS.command_answers):
         brokers.elect(topic, -1)
-    refused = session_event.Refused("connection", 0x97)
+    refused = session_event.Rejected("connection", 0x97)
     commit([*EFFECTS, Answer("gw2", "late", refused), Answer("gw1", "served", refused)])
     assert read(brokers.bootstrap, healthy, 0)[0] == b"served"
     brokers.elect(offline, 2)
@@ -111,7 +111,7 @@ def test_a_topic_that_cannot_be_deleted_now_is_scheduled_again_and_stops_no_conn
     unanswered = Mock(**{"result.side_effect": KafkaException(KafkaError(KafkaError._TIMED_OUT))})
     delete = Mock(return_value={TOPICS.application("app"): unanswered})
     monkeypatch.setattr(shared_clients(brokers.bootstrap).admin, "delete_topics", delete)
-    answer = Answer("gw1", "served", session_event.Refused("connection", 0x97))
+    answer = Answer("gw1", "served", session_event.Rejected("connection", 0x97))
     for _ in range(2):
         commit([answer, RemoveTopic("app"), StoreRemoval("app", None)], age)
     assert delete.call_count == (0 if age else 1)

@@ -158,7 +158,7 @@ async def test_each_message_goes_to_one_member(
 async def test_messages_wait_for_offline_members(
     two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
 ) -> None:
-    """P06 without the router."""
+    """The test stands in for the router."""
     members, a, b = Members(), unique("a"), unique("b")
     async with members.member(two[0], a) as one, members.member(two[1], b) as other:
         both = router.write(100)

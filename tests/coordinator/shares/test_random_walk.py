@@ -43,12 +43,12 @@ class World:
         self.void = 0
         self.dropped = 0
         self.offset = 0
-        self.state, self.marks = encode_state(DispatchState()), set[str]()
+        self.state, self.deduplication = encode_state(DispatchState()), set[str]()
         self.dispatch = Dispatch(strategies=self.strategies)
 
     def restart(self) -> None:
         """A successor begins with what was committed."""
-        self.dispatch = Dispatch(decode_state(self.state), set(self.marks), self.strategies)
+        self.dispatch = Dispatch(decode_state(self.state), set(self.deduplication), self.strategies)
 
     def publish(self) -> None:
         value = b"%d" % self.written
@@ -108,7 +108,7 @@ class World:
             return False
         for write in writes:
             self.carry_out(write)
-        self.state, self.marks = encode_state(self.dispatch.state), set(self.dispatch.parked)
+        self.state, self.deduplication = encode_state(self.dispatch.state), set(self.dispatch.parked)
         return True
 
     def carry_out(self, write: Write) -> None:
@@ -127,7 +127,7 @@ class World:
                 del self.parked[write.group][offset]
         else:
             assert isinstance(write, Mark)
-            assert write.is_parked is not (write.group in self.marks)
+            assert write.is_parked is not (write.group in self.deduplication)
 
     def check(self) -> None:
         places = [one for ways in self.delivered.values() for one in ways]
@@ -139,7 +139,7 @@ class World:
         waiting = sum(map(len, self.parked.values()))
         handled = len(places) + waiting + self.void + self.dropped
         assert handled == 2 * self.written
-        assert {group for group in GROUPS if self.parked[group]} <= self.marks
+        assert {group for group in GROUPS if self.parked[group]} <= self.deduplication
         for (_, who), order in self.by_member.items():
             # Messages parked for members that have left may reach a non-persistent member late.
             assert who == "c" or order == sorted(order)

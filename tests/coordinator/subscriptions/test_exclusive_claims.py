@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from contracts.subscription_record import CLAIMED, HELD
-from coordinator.subscriptions.exclusive_claims import ExclusiveClaims
+from coordinator.subscriptions.state import ExclusiveClaims
 
 FILTER = "$exclusive/a"
 

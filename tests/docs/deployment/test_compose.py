@@ -86,7 +86,7 @@ def test_build_contexts_and_mounts_are_valid(services: dict[str, Any]) -> None:
         service = services[name]
         assert Path(service["build"]["context"]) == ROOT
         assert ROOT / service["build"]["dockerfile"] == IMAGES[image]
-        assert service["image"] == f"sluicemq-{image}:0.1.0"
+        assert service["image"] == f"sluicemq-{image}:0.2.0"
         # The non-root user can write only to folders that it owns in the image.
         made = {"spark": {"/checkpoint", "/archive"}}.get(image, set())
         assert {mount["target"] for mount in service.get("volumes", [])} <= made

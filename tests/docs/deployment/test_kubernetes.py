@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from admin.stack.router import slots_for
-from routing.role import HAND_OVER_SECONDS
+from routing.supervision.role import HAND_OVER_SECONDS
 from telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port, check_command, gateway_ports
 
@@ -259,6 +259,6 @@ def test_there_are_enough_task_slots() -> None:
 
 def test_all_referenced_images_have_a_dockerfile() -> None:
     images = {found.container["image"] for found in pods() if "image" in found.container}
-    built = {f"sluicemq-{path.stem}:0.1.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
+    built = {f"sluicemq-{path.stem}:0.2.0" for path in (DEPLOY / "images").glob("*.Dockerfile")}
     assert images == built
     assert submit_settings()["spark.kubernetes.container.image"] in built

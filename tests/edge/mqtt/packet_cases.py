@@ -50,7 +50,7 @@ class PacketCase:
 
 @dataclass(frozen=True)
 class MalformedCase:
-    """Bytes that must be refused, and the reason code to refuse them with."""
+    """Bytes that must be refused, and the reason code to reject them with."""
 
     name: str
     versions: tuple[ProtocolVersion, ...]

@@ -100,14 +100,14 @@ def test_a_full_exchange_with_a_server(version: ProtocolVersion) -> None:
         ("20 02 00 09", 0x81),
     ],
 )
-def test_refused_in_3_x(connack: str, reason: int) -> None:
+def test_rejected_in_3_x(connack: str, reason: int) -> None:
     client = ClientConnection(Connect("c"))
     client.receive_data(bytes.fromhex(connack), 1.0)
     assert client.events_received() == [ConnectionEnded(reason, False)]
     assert client.close_wanted
 
 
-def test_refused_in_v5() -> None:
+def test_rejected_in_v5() -> None:
     client = ClientConnection(Connect("c", V5))
     client.receive_data(packet_bytes(ConnAck(False, R.BANNED)), 1.0)
     assert client.events_received() == [ConnectionEnded(R.BANNED, False)]

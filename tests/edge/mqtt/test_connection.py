@@ -118,7 +118,7 @@ class TestFromThePeer:
         ]
 
     @pytest.mark.mqtt(v3="3.3.5-2 4.8.0-2")
-    def test_a_refused_message(self) -> None:
+    def test_a_rejected_message(self) -> None:
         server = connected_server(V5)
         receive(server, Publish("a", qos=1, packet_id=1), Publish("a", qos=2, packet_id=2))
         server.confirm_publish(1, R.NOT_AUTHORIZED)

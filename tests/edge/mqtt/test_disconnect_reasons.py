@@ -137,6 +137,6 @@ def test_an_unsupported_authentication_method_is_rejected() -> None:
     properties = Properties(authentication_method="SCRAM-SHA-1", authentication_data=b"\0")
     server = ServerConnection(LIMITS, 0.0)
     server.receive_data(packet_bytes(Connect("c", V5, properties=properties)), 0.0)
-    server.refuse(R.BAD_AUTHENTICATION_METHOD)
+    server.reject(R.BAD_AUTHENTICATION_METHOD)
     assert server.data_to_send() == [bytes.fromhex("20 03 00 8C 00")]
     assert server.close_wanted

@@ -49,11 +49,11 @@ def asking_server(version: ProtocolVersion, connect: Connect | None = None) -> S
 
 @pytest.mark.mqtt(v3="3.1.4-5 3.2.2-5", v5="3.1.4-6 3.2.2-7 4.13.2-1")
 @each_version
-def test_nothing_of_a_refused_client_is_processed(version: ProtocolVersion) -> None:
+def test_nothing_of_a_rejected_client_is_processed(version: ProtocolVersion) -> None:
     server = asking_server(version)
     early, late = packet_bytes(Publish("early"), version), packet_bytes(Publish("late"), version)
     server.receive_data(early, 1.0)
-    server.refuse(ReasonCode.NOT_AUTHORIZED)
+    server.reject(ReasonCode.NOT_AUTHORIZED)
     server.receive_data(late, 2.0)
     assert server.events_received() == [ConnectionEnded(ReasonCode.NOT_AUTHORIZED, False)]
     assert server.close_wanted
@@ -187,7 +187,7 @@ def test_a_rejection_during_authentication_closes_the_connection() -> None:
     server = asking_server(V5, Connect("c", V5, properties=METHOD))
     server.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, b"who are you?")
     server.data_to_send()
-    server.refuse(ReasonCode.NOT_AUTHORIZED)
+    server.reject(ReasonCode.NOT_AUTHORIZED)
     [connack] = read_all(server.data_to_send(), V5)
     assert isinstance(connack, ConnAck)
     assert (connack.reason_code, server.close_wanted) == (ReasonCode.NOT_AUTHORIZED, True)

@@ -72,7 +72,7 @@ def test_random_bytes_raise_the_documented_error_alone(chunks: list[bytes]) -> N
         ("30 808001", ReasonCode.PACKET_TOO_LARGE),
     ],
 )
-def test_a_bad_header_is_refused_before_its_body(data: str, reason: ReasonCode) -> None:
+def test_a_bad_header_is_rejected_before_its_body(data: str, reason: ReasonCode) -> None:
     framer = Framer(16_384)
     framer.feed(bytes.fromhex(data))
     with pytest.raises(RemoteProtocolError) as caught:

@@ -85,11 +85,11 @@ class Application:
     """Answers a server's or a client's events, as a gateway would, and checks that they are in order."""
 
     def __init__(
-        self, connection: ServerConnection | ClientConnection, noise: random.Random, is_kept: bool
+        self, connection: ServerConnection | ClientConnection, noise: random.Random, is_persistent: bool
     ) -> None:
         self.connection = connection
         self.noise = noise
-        self.is_kept = is_kept
+        self.is_persistent = is_persistent
         self.events: list[Event] = []
         self.sent: list[bytes] = []
 
@@ -121,7 +121,7 @@ class Application:
             if server.state is State.AUTHENTICATING and self.noise.random() < 0.5:
                 server.authenticate(ReasonCode.CONTINUE_AUTHENTICATION, b"more")
             elif server.state is not State.CONNECTED:
-                server.accept(assigned_client_id="auto", is_kept=self.is_kept)
+                server.accept(assigned_client_id="auto", is_persistent=self.is_persistent)
                 for qos in (0, 1, 2):
                     server.deliver(MESSAGE, qos)
         elif isinstance(event, SubscribeReceived):

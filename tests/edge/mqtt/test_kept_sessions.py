@@ -35,7 +35,7 @@ def kept_server(
     connect = Connect("c", version, clean_start=False, properties=Properties(**asked))  # type: ignore[arg-type]
     server.receive_data(packet_bytes(connect, version), 0.0)
     server.events_received()
-    server.accept(True, session=session, is_kept=True)
+    server.accept(True, session=session, is_persistent=True)
     server.data_to_send()
     return server
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from edge.mqtt.errors import LocalProtocolError, RemoteProtocolError
-from edge.mqtt.primitives import Cursor
+from edge.mqtt.primitives import PacketCursor
 from edge.mqtt.properties import (
     NO_PROPERTIES,
     PROPERTY_TABLE,
@@ -38,7 +38,7 @@ def test_properties_round_trip(data: st.DataObject, place: int) -> None:
     allowed = {row.name for row in PROPERTY_TABLE if place in row.places}
     if value.authentication_method is not None and "authentication_method" not in allowed:
         return
-    assert read_properties(Cursor(encode_properties(value, place)), place) == value
+    assert read_properties(PacketCursor(encode_properties(value, place)), place) == value
 
 
 @pytest.mark.parametrize("row", PROPERTY_TABLE, ids=lambda row: row.name)
@@ -47,7 +47,7 @@ def test_properties_are_allowed_only_in_their_packets(row: PropertyRow) -> None:
     sample |= {"binary": b"\0\1b", "variable": b"\1", "string_pair": b"\0\1k\0\1v"}
     field = bytes((row.identifier,)) + sample[row.codec.read.__name__]
     for place in PLACES:
-        cursor = Cursor(bytes((len(field),)) + field)
+        cursor = PacketCursor(bytes((len(field),)) + field)
         if place in row.places:
             value = getattr(read_properties(cursor, place), row.name)
             with_it = Properties(**{row.name: value})
@@ -56,7 +56,7 @@ def test_properties_are_allowed_only_in_their_packets(row: PropertyRow) -> None:
             with pytest.raises(RemoteProtocolError) as caught:
                 read_properties(cursor, place)
             assert caught.value.reason_code is ReasonCode.MALFORMED_PACKET
-    twice = Cursor(bytes((2 * len(field),)) + 2 * field)
+    twice = PacketCursor(bytes((2 * len(field),)) + 2 * field)
     place = min(row.places)
     if row.repeatable:
         assert len(getattr(read_properties(twice, place), row.name)) == 2
@@ -72,7 +72,7 @@ def test_a_misplaced_property_is_a_local_error() -> None:
 
 
 def test_absent_properties_share_one_value() -> None:
-    assert read_properties(Cursor(b"\0"), PacketType.PUBLISH) is NO_PROPERTIES
+    assert read_properties(PacketCursor(b"\0"), PacketType.PUBLISH) is NO_PROPERTIES
     assert Properties() == NO_PROPERTIES
     assert encode_properties(Properties(), PacketType.PUBLISH) == b"\0"
 

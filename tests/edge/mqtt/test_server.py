@@ -102,7 +102,7 @@ class TestConnect:
         assert connack.properties.response_information == told
 
     @pytest.mark.parametrize(
-        ("payload", "indicator", "is_checked", "is_refused"),
+        ("payload", "indicator", "is_checked", "is_rejected"),
         [
             (b"\xff", 1, True, True),
             (b"\xff", 1, False, False),
@@ -111,14 +111,14 @@ class TestConnect:
         ],
     )
     def test_a_wills_payload_format_is_checked_when_enabled(
-        self, payload: bytes, indicator: int, is_checked: bool, is_refused: bool
+        self, payload: bytes, indicator: int, is_checked: bool, is_rejected: bool
     ) -> None:
         will = Will("w", payload, properties=Properties(payload_format_indicator=indicator))
         server = opened(
             packet_bytes(Connect("c", V5, will=will)), ServerLimits(check_payload_format=is_checked)
         )
-        assert server.close_wanted == is_refused
-        if is_refused:
+        assert server.close_wanted == is_rejected
+        if is_rejected:
             (connack,) = sent_packets(server)
             assert isinstance(connack, ConnAck)
             assert connack.reason_code == R.PAYLOAD_FORMAT_INVALID
@@ -204,12 +204,12 @@ class TestConnect:
             (V5, R.SERVER_SHUTTING_DOWN, "20 03 00 88 00"),
         ],
     )
-    def test_refusing_sends_a_connack_and_closes(
+    def test_rejecting_sends_a_connack_and_closes(
         self, version: ProtocolVersion, reason: R, answer: str
     ) -> None:
         server = opened(packet_bytes(Connect("c", version), version))
         server.events_received()
-        server.refuse(reason)
+        server.reject(reason)
         assert sent(server) == bytes.fromhex(answer)
         assert server.events_received() == [ConnectionEnded(reason, False)]
         assert server.close_wanted
@@ -219,19 +219,19 @@ class TestConnect:
         with pytest.raises(LocalProtocolError):
             server.accept()
         with pytest.raises(LocalProtocolError):
-            server.refuse(R.BANNED)
+            server.reject(R.BANNED)
         server = connected_server()
         with pytest.raises(LocalProtocolError):
             server.accept()
         server.receive_eof(1.0)
         server.accept()
-        server.refuse(R.BANNED)
+        server.reject(R.BANNED)
         assert sent(server) == b""
 
     def test_connack_omits_a_reason_string_that_does_not_fit(self) -> None:
         small = Connect("c", V5, properties=Properties(maximum_packet_size=20))
         server = opened(packet_bytes(small))
-        server.refuse(R.BANNED, "a reason much longer than twenty bytes")
+        server.reject(R.BANNED, "a reason much longer than twenty bytes")
         assert sent(server) == bytes.fromhex("20 03 00 8A 00")
 
     @pytest.mark.mqtt(v5="3.1.2-24")

@@ -8,7 +8,7 @@ from identity.answers import Failure
 from identity.attempt import ConnectAttempt
 from identity.credentials import ANONYMOUS, BasicCredentials
 from identity.errors import InvalidError
-from identity.mosquitto.migration import import_mosquitto
+from identity.imports.mosquitto.migration import import_mosquitto
 from identity.rules import Permissions
 from identity.settings import settings_of
 from identity.stored_credentials import StoredCredentials

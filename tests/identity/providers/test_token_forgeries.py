@@ -53,13 +53,13 @@ async def test_arbitrary_input_is_never_accepted_and_never_raises(password: byte
 
 @pytest.mark.parametrize("algorithm", ["none", "None", "NONE", "nOnE", "", None, ["HS256"], "HS384", "RS256"])
 @pytest.mark.parametrize("keys", [shared_secret(SECRET, ["HS256"]), public_key(PEM, ["PS256"])])
-async def test_an_algorithm_that_is_not_configured_is_refused(algorithm: Any, keys: SigningKeys) -> None:
+async def test_an_algorithm_that_is_not_configured_is_rejected(algorithm: Any, keys: SigningKeys) -> None:
     body = f"{part({'alg': algorithm, 'typ': 'JWT'})}.{part({'exp': LATER})}"
     for token in (f"{body}.", f"{body}.{part(hmac.digest(SECRET.encode(), body.encode(), 'sha256'))}"):
         assert isinstance(await judge(token, keys), Failure)
 
 
-async def test_a_token_without_algorithm_is_refused() -> None:
+async def test_a_token_without_algorithm_is_rejected() -> None:
     assert isinstance(await judge(with_hmac({"typ": "JWT"}, {"exp": LATER}, SECRET.encode())), Failure)
 
 
@@ -71,7 +71,7 @@ async def test_a_public_key_is_not_accepted_as_hmac_secret() -> None:
             assert isinstance(await judge(token, public_key(PEM, algorithms)), Failure)
 
 
-async def test_a_signature_by_another_key_is_refused() -> None:
+async def test_a_signature_by_another_key_is_rejected() -> None:
     assert isinstance(await judge(signed(SECRET + "x")), Failure)
     assert isinstance(await judge(signed(OTHER_RSA_KEY, "RS256"), public_key(PEM, ["RS256"])), Failure)
     assert isinstance(await judge(signed(EC_KEY, "ES256"), public_key(PEM, ["RS256"])), Failure)

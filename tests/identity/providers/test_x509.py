@@ -143,7 +143,7 @@ async def test_a_chain_with_unrelated_certificates_is_rejected(sensor: Issued) -
         assert isinstance(await judge(chain, exact("Fleet"), exact("Admins"), exact("sensor-7")), Failure)
 
 
-async def test_a_certificate_with_two_names_is_refused(fleet: Issued) -> None:
+async def test_a_certificate_with_two_names_is_rejected(fleet: Issued) -> None:
     assert isinstance(await judge(fleet.issue("sensor-7", "admin").chain, exact("sensor-7")), Failure)
 
 

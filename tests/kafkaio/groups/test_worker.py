@@ -13,7 +13,7 @@ from kafkaio.clients import new_producer
 from kafkaio.groups import members, stalls, worker, writers
 from kafkaio.groups.assignment import Assignment
 from kafkaio.groups.members import GroupDescriber
-from kafkaio.groups.role import GroupSpec, Role
+from kafkaio.groups.role import GroupRole, GroupSpec
 from kafkaio.groups.worker import GroupWorker
 from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
@@ -25,7 +25,7 @@ from tests.new_topics import await_leaders
 pytestmark = pytest.mark.live
 
 
-class Collector(Role):
+class Collector(GroupRole):
     def __init__(
         self, kafka, topic, before_load=lambda _: None, before_commit=lambda: None, session_ms=120_000
     ):

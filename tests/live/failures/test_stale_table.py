@@ -7,7 +7,7 @@ import pytest
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.properties import Properties
-from routing.router_log import RouterLog
+from routing.supervision.router_log import RouterLog
 from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.peers import eventually, sibling, within

@@ -219,7 +219,7 @@ def test_invalid_output_topics_are_dropped(spark: SparkSession, tmp_path: Path) 
 
 
 def test_oversized_output_is_dropped(spark: SparkSession, tmp_path: Path) -> None:
-    """One record that Kafka refuses would end the query (I11)."""
+    """One record that Kafka rejects would end the query (I11)."""
     size = MAX_ROUTED_RECORD_BYTES
     large = f"SELECT topic, CAST(repeat('x', {size}) AS BINARY) AS payload FROM messages"  # noqa: S608
     table = rows.routes(spark, ("#", "n1"))

@@ -6,11 +6,11 @@ import pytest
 
 from contracts.routed_record import decode_route
 from routing.errors import HooksError
-from routing.generations import Generation
-from routing.hooks import reloading
 from routing.hooks.hooks import Hooks
-from routing.hooks.reloading import HooksFile
-from routing.planning import QueryPlan
+from routing.supervision import hooks_file
+from routing.supervision.generations import Generation
+from routing.supervision.hooks_file import HooksFile
+from routing.supervision.planning import QueryPlan
 from tests.routing.hooks.test_hooks import TOPICS, publishes, rule, sql
 from tests.routing.running import running_router
 from tests.stores.servers import eventually
@@ -32,7 +32,7 @@ def broken_function(_messages):
 
 @pytest.fixture
 def file(tmp_path, monkeypatch):
-    monkeypatch.setattr(reloading, "POLL_SECONDS", 0)
+    monkeypatch.setattr(hooks_file, "POLL_SECONDS", 0)
     (tmp_path / "hooks.toml").write_text(version("a"))
     return tmp_path / "hooks.toml"
 

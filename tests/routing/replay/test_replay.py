@@ -22,7 +22,7 @@ from routing.replay.replay import Replay
 from routing.replay.run import ReplayRequest, run_replay
 from routing.routes.assumptions import Assumptions
 from routing.routes.kafka import RouteLog
-from sluicemq.formats.moments import LATEST, encode_offsets
+from sluicemq.formats.positions import LATEST, encode_offsets
 from tests.routing.broker import Broker
 from tests.spark_session import submit_environment
 

@@ -16,7 +16,7 @@ from contracts.subscription_record import SubscriptionRecord, encode_key, encode
 from routing.errors import PastTableError
 from routing.routes.assumptions import Assumptions
 from routing.routes.past import LAG_SETTING, PastPartition
-from sluicemq.formats.moments import encode_offsets
+from sluicemq.formats.positions import encode_offsets
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker
 

@@ -24,7 +24,7 @@ from routing.replay.replay import Replay
 from sinks.archive.job import Settings, supervised
 from sinks.errors import DeltaMissingError
 from sluicemq.formats.archive import DELTA_LOG, ArchiveFormat
-from sluicemq.formats.moments import EARLIEST, LATEST
+from sluicemq.formats.positions import EARLIEST, LATEST
 from tests.job_process import kill_jvm
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes

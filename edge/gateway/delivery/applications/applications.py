@@ -39,13 +39,13 @@ class Applications(Feeds[ApplicationFeed]):
         self,
         context: EdgeContext,
         local: LocalSubscriptions[Connection],
-        marks: DeduplicationOffsets,
+        deduplication: DeduplicationOffsets,
         events: SessionEvents,
     ) -> None:
         super().__init__(context, local)
         config = context.config
         self._topics = config.topics
-        self._marks, self._events = marks, events
+        self._deduplication, self._events = deduplication, events
         self._bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)
         self._readers = Readers(config.connection, is_remote=context.link.is_remote)
         self._reporting = ProgressReporter(events.send)
@@ -99,14 +99,14 @@ class Applications(Feeds[ApplicationFeed]):
             start,
             self._bounds,
             self._counters,
-            self._marks.see,
+            self._deduplication.see,
             self._reporting,
             hold,
             requeuing,
         )
         self._feeds[connection], self._members[connection] = feed, (feed, requeuing)
         self._readers.begin(topic, start.progress.floor, feed)
-        connection.feed_progress = feed.progress
+        connection.feed = feed
         connection.send_first(feed.progress)
         self._loop.call_soon(feed.pump)  # after CONNACK
 

@@ -16,9 +16,8 @@ from contracts.application_progress import Progress
 from contracts.persisted_record import Message
 from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
-from edge.gateway.delivery.applications.pacing import BacklogRate
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
-from edge.gateway.delivery.applications.reading import Reading, Verdict
+from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing, restore
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
@@ -31,6 +30,29 @@ log = logging.getLogger(__name__)
 
 MAX_REQUEUED = 50_000
 """Behind an unfinished message. The progress lists them, and must fit in a Kafka record."""
+_GRAIN = 0.05  # seconds of unused allowance that carry over, because timers fire late
+
+
+class BacklogRate:
+    """Limits the rate of one APPLICATION's backlog, independently of the timers' resolution. No I/O."""
+
+    def __init__(self, rate: float, now: float) -> None:
+        """`rate` is in messages per second, 0 for no limit."""
+        self._interval = 1.0 / rate if rate else 0.0
+        self._next_at = self._counted_at = now
+
+    def wait(self, now: float) -> float:
+        """0 if a message may be sent now, which counts it; otherwise the seconds to wait."""
+        if self._next_at > now:
+            return self._next_at - now
+        if self._interval:
+            self._counted_at = max(self._next_at, now - _GRAIN)
+            self._next_at = self._counted_at + self._interval
+        return 0.0
+
+    def refund(self) -> None:
+        """The message that `wait` has just counted was not sent."""
+        self._next_at = self._counted_at
 
 
 @dataclass(frozen=True)
@@ -147,7 +169,7 @@ class ApplicationFeed:
             self._see(route.partition, route.offset)
         tracer = self._sender.connection.tracer
         repeats = self.reading.repeated
-        if self.reading.take(offset, route) is Verdict.NEW:
+        if self.reading.take(offset, route) is RecordKind.NEW:
             if tracer is not None:
                 tracer.kept(record, self.client_id)
             value = record.value() or b""

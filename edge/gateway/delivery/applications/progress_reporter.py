@@ -31,7 +31,7 @@ class ProgressReporter:
     """For all APPLICATIONs of this node."""
 
     def __init__(self, send: Callable[[str, SessionEvent, Done | None], None]) -> None:
-        """Args: `send` appends a session event, in order for each client."""
+        """`send` appends a session event, in order for each client."""
         self._send = send
         self._loop = asyncio.get_running_loop()
         self._completed: dict[Reported, int] = {}

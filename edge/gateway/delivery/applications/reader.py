@@ -52,7 +52,7 @@ class Reader:
     def __init__(
         self, kafka: Kafka, name: str, settings: Mapping[str, Any], quiet_settings: Mapping[str, Any] | None
     ) -> None:
-        """Args: `quiet_settings` replace `settings` while the topics do not change; None to keep one consumer."""
+        """`quiet_settings` replace `settings` while the topics do not change; None to keep one consumer."""
         self._kafka, self._name, self._settings, self._quiet_settings = kafka, name, settings, quiet_settings
         self._loop = asyncio.get_running_loop()
         self._entries: dict[str, _Entry] = {}

@@ -20,7 +20,7 @@ from contracts.routed_record import Route
 _NO_CLIENT = ""  # a topic has one client, so deduplication needs no client id
 
 
-class Verdict(Enum):
+class RecordKind(Enum):
     """What to do with a record."""
 
     NEW = auto()
@@ -41,7 +41,7 @@ class Reading:
         """The number of duplicates."""
         self._ahead = Repeats.from_json(progress.marks)
         self._behind = Repeats.from_json(progress.marks)
-        self._marks: str | None = progress.marks
+        self._deduplication: str | None = progress.marks
         self._received = set(progress.received)
         self._done = set(offsets_of(progress.acked))
         self._window: deque[tuple[int, Route]] = deque()
@@ -66,19 +66,19 @@ class Reading:
         """Whether a message is neither complete nor received."""
         return offset >= self.floor and offset not in self._done and offset not in self._received
 
-    def take(self, offset: int, route: Route) -> Verdict:
+    def take(self, offset: int, route: Route) -> RecordKind:
         """Classify the next message. One before `position` is ignored."""
         if offset < self.position:
-            return Verdict.NOTHING
+            return RecordKind.NOTHING
         self.position = offset + 1
         if self._ahead.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter):
             self.repeated += 1
-            return Verdict.NOTHING
+            return RecordKind.NOTHING
         self._window.append((offset, route))
         if offset in self._done:
             self._advance()
-            return Verdict.NOTHING
-        return Verdict.RECEIVED if offset in self._received else Verdict.NEW
+            return RecordKind.NOTHING
+        return RecordKind.RECEIVED if offset in self._received else RecordKind.NEW
 
     def skip(self, offset: int) -> None:
         """Skip a record that is not a message."""
@@ -96,12 +96,14 @@ class Reading:
 
     def progress(self) -> Progress:
         """The state for the next connection."""
-        if self._marks is None:
-            self._marks = self._behind.to_json()
+        if self._deduplication is None:
+            self._deduplication = self._behind.to_json()
         floor = self.floor
         if self._done and min(self._done) < floor:  # deleted by retention, so never read again
             self._done = {offset for offset in self._done if offset >= floor}
-        return Progress(floor, self._marks, ranges_of(sorted(self._done)), tuple(self.received_offsets))
+        return Progress(
+            floor, self._deduplication, ranges_of(sorted(self._done)), tuple(self.received_offsets)
+        )
 
     def _advance(self) -> None:
         window = self._window
@@ -109,4 +111,4 @@ class Reading:
             offset, route = window.popleft()
             self._done.discard(offset)
             self._behind.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter)
-            self._marks = None
+            self._deduplication = None

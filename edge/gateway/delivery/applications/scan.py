@@ -6,9 +6,12 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 
+from typing_extensions import override
+
 from contracts import persisted_record
 from contracts.persisted_record import Message
 from contracts.shared_record import is_group
+from edge.gateway.delivery.applications.reader import RecordHandler
 from edge.gateway.delivery.applications.readers import Readers
 from kafkaio import Message as KafkaMessage
 from kafkaio.batches import offset_of
@@ -16,7 +19,7 @@ from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
 
 
-class ShareScan:
+class ShareScan(RecordHandler):
     """One pass over a range of offsets."""
 
     def __init__(self, readers: Readers, topic: str, client_id: str, offsets: range) -> None:
@@ -41,8 +44,8 @@ class ShareScan:
         finally:
             self._readers.end(self._topic)
 
+    @override
     def take(self, record: KafkaMessage) -> None:
-        """See `RecordHandler`."""
         offset = offset_of(record)
         self._position = offset + 1
         with suppress(RecordError):  # the next connection's feed reports it
@@ -50,10 +53,10 @@ class ShareScan:
             if isinstance(found, Message) and is_group(found.filter):
                 self._found.append(found)
 
+    @override
     def pump(self) -> None:
-        """See `RecordHandler`."""
         self._changed.set()
 
+    @override
     def reached(self, end: int) -> None:
-        """See `RecordHandler`."""
         self._position = max(self._position, end)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from contracts.client_marks import advance_marks
+from contracts.client_offsets import advance_offsets
 from contracts.link.forwarding import Attach, BacklogSummary, Credit, Delivery, Resume
 from contracts.persisted_record import Message
 
@@ -18,14 +18,14 @@ class Buffer:
     def __init__(
         self, client_id: str, attachment: int, max_messages: int, max_bytes: int, in_flight: int
     ) -> None:
-        """Args: the forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window."""
+        """The forwarder queues up to `max_messages` and `max_bytes`; `in_flight` is the MQTT window."""
         self.client_id, self.attachment = client_id, attachment
         self.unsent: deque[Message] = deque()
         self.sizes: dict[int, int] = {}
         """The payload size of every unacknowledged message, by offset."""
         self.last_offset = -1
         self.backlog: BacklogSummary | None = None
-        """As of the first load; later ones may lack this connection's acknowledgements. Its marks advance."""
+        """As of the first load; later ones may lack this connection's acknowledgements. Its offsets advance."""
         self.releases: deque[int] = deque()
         """The offsets whose PUBREC reached an earlier connection, and whose PUBREL is unsent."""
         self._received: set[int] = set()
@@ -50,7 +50,7 @@ class Buffer:
         if (backlog := self.backlog) is not None:
             if self._is_current:
                 self._next_offset = max(self._next_offset, self.last_offset + 1, backlog.end, complete)
-            resume = Resume(self._next_offset, backlog.end, backlog.marks)
+            resume = Resume(self._next_offset, backlog.end, backlog.deduplication)
         self._is_current = False
         self._freed_messages = self._freed_bytes = 0
         return (
@@ -75,7 +75,7 @@ class Buffer:
         while self.unsent and self.unsent[0].offset < delivery.cleared:
             self.free(self.unsent.popleft().offset)
         for message, _ in delivery.messages:
-            advance_marks(self.backlog.marks, message)
+            advance_offsets(self.backlog.deduplication, message)
             self.unsent.append(message)
             self.last_offset = message.offset
             self.sizes[message.offset] = size = len(message.value)

@@ -69,7 +69,7 @@ class Devices(Feeds[Feed]):
         requeuing = self._requeuing(connection, partial(self._requeued, connection, buffer))
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
         self._feeds[connection], self._members[connection] = feed, (feed, requeuing)
-        connection.feed_progress, handle = feed.progress, connection.handle
+        connection.feed, handle = feed, connection.handle
         if handle is not None and handle.session_present and buffer.position is not None:
             connection.send_first(feed.progress)
         self._loop.call_soon(self.pump, connection)  # after CONNACK

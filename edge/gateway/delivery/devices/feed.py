@@ -28,7 +28,7 @@ class Feed:
         sent: Collection[int] | None,
         requeuing: Requeuing | None = None,
     ) -> None:
-        """Args: `sent` has the offsets that get DUP; if it is None, the first window of the backlog does."""
+        """`sent` has the offsets that get DUP; if it is None, the first window of the backlog does."""
         self._sender, self._connection, self._buffer = sender, sender.connection, buffer
         self._acknowledgements, self._replenish = acknowledgements, replenish
         self._sent_before = set(sent or ())

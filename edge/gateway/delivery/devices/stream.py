@@ -15,7 +15,7 @@ log = logging.getLogger(__name__)
 
 _REQUEST_CHARACTERS = 100_000  # at up to four bytes each, a request stays below 1 MB
 _COMMAND_CHARACTERS = 10  # the same measure for a command without its client id
-_MARK_CHARACTERS = 3
+_OFFSET_CHARACTERS = 3
 
 
 class Stream:
@@ -37,7 +37,7 @@ class Stream:
         """Request a client's messages."""
         self.buffers[buffer.attachment] = buffer
         if buffer.backlog is not None:
-            self._characters += _MARK_CHARACTERS * len(buffer.backlog.marks)
+            self._characters += _OFFSET_CHARACTERS * len(buffer.backlog.deduplication)
         for command in buffer.attach(self.complete):
             self.send(command)
 

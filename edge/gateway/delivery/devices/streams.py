@@ -25,9 +25,9 @@ log = logging.getLogger(__name__)
 class Streams:
     """One stream for each partition that has had a client here."""
 
-    def __init__(self, context: EdgeContext, marks: DeduplicationOffsets, tracing: Tracing) -> None:
+    def __init__(self, context: EdgeContext, deduplication: DeduplicationOffsets, tracing: Tracing) -> None:
         self._link, self._context, self._counters = context.link, context, context.counters
-        self._marks, self._tracing = marks, tracing
+        self._deduplication, self._tracing = deduplication, tracing
         self._partitions = 0
         self._streams: dict[int, Stream] = {}
         self._listeners: dict[Buffer, Callable[[], None]] = {}
@@ -82,7 +82,11 @@ class Streams:
 
     def _receive(self, frame: Frame) -> None:
         stream = self._streams.get(frame.partition)
-        if stream is None or frame.boot != self._context.boot or (page := stream.receive(frame)) is None:
+        if (
+            stream is None
+            or frame.boot != self._context.incarnation
+            or (page := stream.receive(frame)) is None
+        ):
             return
         self._see(page.sources)
         tracer = self._tracing.active
@@ -94,7 +98,7 @@ class Streams:
                     if at_ms is not None:
                         tracer.forwarded(message, frame.partition, at_ms)
             if delivery.backlog is not None:  # a forwarder that started without the store lacks these
-                self._see(delivery.backlog.marks)
+                self._see(delivery.backlog.deduplication)
             buffer.take(delivery, page.position)
             self._listeners[buffer]()
         stream.complete = page.complete
@@ -102,4 +106,4 @@ class Streams:
     def _see(self, sources: dict[int, int]) -> None:
         for source, offset in sources.items():
             if 0 <= source < SOURCES:
-                self._marks.see(source, offset)
+                self._deduplication.see(source, offset)

@@ -25,7 +25,7 @@ from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.sessions.provisional.known_sessions import KnownSessions
 from edge.gateway.sessions.provisional.wills import HeldWills
-from edge.gateway.sessions.will_publishing import WillPublishing, will_of
+from edge.gateway.sessions.wills import will_of
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
@@ -40,20 +40,22 @@ _BARRIER = "barrier"  # a note that is only ever deleted
 _HAS_JOINED = "joined"  # a note: the cluster may hold wills of an earlier process
 
 
-class SpoolingClients(Clients):
-    """CONNECTs wait until the first `go_online` or `go_offline`."""
+class SpoolingClients:
+    """Takes the events of `Clients` first, and is its `Spooling`. CONNECTs wait for `go_online` or `go_offline`."""
 
     def __init__(
         self,
         context: EdgeContext,
         registry: ConnectionRegistry,
         events: SessionEvents,
-        wills: WillPublishing,
         delivery: PersistentSessions,
         spool: Spool,
         has_subscriptions: Callable[[Connection], bool],
     ) -> None:
-        super().__init__(context, registry, events, wills, delivery)
+        self._context, self._registry, self._events = context, registry, events
+        self._clients = Clients(context, registry, events, delivery, self)
+        self.rejected, self.send_away = self._clients.rejected, self._clients.send_away
+        self._loop = asyncio.get_running_loop()
         self.is_online = self.is_offline = False
         self._spool, self._has_subscriptions = spool, has_subscriptions
         self._known, self._held_wills = KnownSessions(spool), HeldWills(spool)
@@ -77,17 +79,17 @@ class SpoolingClients(Clients):
     def registered(self) -> set[str]:
         """The ids of the connections that the present incarnation has told the cluster about."""
         self._events.flush()
-        return {handle.id for handle in self._handles() if handle.phase is not Phase.HELD}
+        return {handle.id for handle in self._clients.handles() if handle.phase is not Phase.HELD}
 
-    def give_up(self) -> None:
+    def fence_all(self) -> None:
         """The lease has expired, and the cluster has released all sessions."""
         self.go_offline()
-        for handle in self._handles():
+        for handle in self._clients.handles():
             self._lose(handle)
 
     async def close(self, seconds: float) -> None:
-        """See `Clients`. Offline, nothing can be reported; the lease's expiry releases the sessions."""
-        closing = asyncio.create_task(super().close(seconds))
+        """Disconnect all clients. Offline, nothing can be reported; the lease's expiry releases the sessions."""
+        closing = asyncio.create_task(self._clients.close(seconds))
         while not (await asyncio.wait([closing], timeout=_POLL))[0]:
             if not self.is_online and all(one.core.state is State.CLOSED for one in self._registry):
                 closing.cancel()
@@ -96,37 +98,35 @@ class SpoolingClients(Clients):
     # from connections and session owners
 
     def connect(self, connection: Connection, event: ConnectReceived) -> None:
-        """See `Clients`."""
+        """Offline, count the CONNECT until the spool has written its notes."""
         if self.is_offline:
             if not self._unwritten:
                 self._spool.note(_BARRIER, None, self._written)
             self._unwritten += 1
-        super().connect(connection, event)
+        self._clients.connect(connection, event)
 
     def ended(self, connection: Connection, event: ConnectionEnded) -> None:
-        """See `Clients`."""
-        if (handle := connection.handle) is not None and handle not in self._waiting_since:
+        """Note the end in the spool, and settle the will of a connection that has no grant."""
+        if (handle := connection.handle) is not None and not self._clients.is_waiting(handle):
             self._known.disconnected(handle.client_id, handle.expiry)
             if connection.core.has_deferred_changes and not self._context.config.spool_qos2:
-                self._known.set_local(
-                    handle.client_id, False
-                )  # Session Present 0 will make it subscribe again
-            if handle.phase is Phase.ASKING:
-                connection.is_will_left = event.will_wanted and connection.will is not None
-                self._report_end(handle, handle.expiry)
-                self._remove(handle)
+                # Session Present 0 will make it subscribe again.
+                self._known.set_local(handle.client_id, False)
+            if handle.phase is Phase.REQUESTED:
+                connection.is_will_triggered = event.will_wanted and connection.will is not None
+                self._clients.release(handle, handle.expiry)
             elif handle.phase is Phase.HELD and event.will_wanted and connection.will is not None:
                 self._held_wills.trigger(handle.client_id, handle.expiry)
             elif handle.phase is Phase.HELD:
                 self._held_wills.drop(handle.client_id)
-        super().ended(connection, event)
-        self._request_next(connection.client_id)
+        self._clients.ended(connection, event)
+        self._clients.request_next(connection.client_id)
 
     def granted(self, answer: Granted) -> None:
         """A provisional connection continues only if the grant agrees with its CONNACK."""
-        handle = self._find(answer.connection)
-        if handle is None or handle.phase is not Phase.ASKING or answer.is_partial:
-            super().granted(answer)
+        handle = self._clients.find(answer.connection)
+        if handle is None or handle.phase is not Phase.REQUESTED or answer.is_partial:
+            self._clients.granted(answer)
             return
         is_known = not handle.clean_start and handle.client_id in self._known
         is_local = self._known.is_local(handle.client_id)
@@ -145,31 +145,31 @@ class SpoolingClients(Clients):
         elif handle.may_precede_will and self._registry[handle].has_published:
             self._reconnect(handle)  # so that it announces itself again, after that will
         else:
-            super().granted(answer)
+            self._clients.granted(answer)
 
     def disconnect_wanted(self, wanted: DisconnectWanted) -> None:
-        """See `Clients`. A takeover asks before it fences, so `is_lost` for an open connection means expiry."""
-        if wanted.is_lost and (handle := self._find(wanted.connection)) is not None:
+        """A takeover asks before it fences, so `is_lost` for an open connection means expiry."""
+        if wanted.is_lost and (handle := self._clients.find(wanted.connection)) is not None:
             handle.is_requested = True
             self._lose(handle)
         else:
-            super().disconnect_wanted(wanted)
+            self._clients.disconnect_wanted(wanted)
 
-    # connecting
+    # from `Clients`
 
-    def _is_congested(self) -> bool:
+    @property
+    def is_congested(self) -> bool:
+        """Whether too many wills or notes wait in memory."""
         return self._held_wills.is_full or self._unwritten > _MAX_UNWRITTEN
 
-    def _written(self, _: Result) -> None:
-        self._unwritten = 0
-
-    def _request_next(self, client_id: str) -> None:
-        if self.is_online:
-            super()._request_next(client_id)
-        elif self.is_offline:
+    def may_request(self, client_id: str) -> bool:
+        """Offline, the connection is accepted provisionally instead."""
+        if self.is_offline:
             self._loop.call_soon(self._accept_next, client_id)
+        return self.is_online
 
-    def _send(self, handle: SessionHandle, event: ConnectRequested | Ended) -> None:
+    def sending(self, handle: SessionHandle, event: ConnectRequested | Ended) -> Done | None:
+        """A will is the edge's responsibility until the cluster has the event that carries or triggers it."""
         client_id = handle.client_id
         done: Done | None = None
         if isinstance(event, ConnectRequested):
@@ -181,7 +181,38 @@ class SpoolingClients(Clients):
             done = partial(self._requested, handle, self._registry[handle], event.will)
         elif event.is_will_left:
             done = self._unreported_wills.begin(client_id, lambda _: None)
-        self._events.send(client_id, event, done)
+        return done
+
+    def accept(self, handle: SessionHandle, session: Session | None) -> None:
+        """A provisional connection gets its deferred changes instead of a CONNACK."""
+        if not handle.is_provisional:
+            self._send_connack(handle, session)
+            return
+        connection, handle.is_provisional = self._registry[handle], False
+        if session is not None and not self._context.config.spool_qos2:
+            connection.core.session.inbound.inherit(session.inbound)
+        connection.registered()
+        self._update(handle)
+
+    def draining(self, handle: SessionHandle) -> None:
+        """Limit the wait, if the backlog may be waiting for the link."""
+        if handle.is_provisional or not self.is_online:
+            self._loop.call_later(
+                _FINAL_ACKS, self._registry[handle].disconnect, ReasonCode.SESSION_TAKEN_OVER
+            )
+
+    def disconnect(self, connection: Connection, reason: ReasonCode) -> None:
+        """Acknowledge first what the spool is about to write."""
+        if connection.unconfirmed:
+            connection.disconnect_after_backlog(reason, acknowledged=True)
+            self._loop.call_later(_FINAL_ACKS, connection.disconnect, reason)
+        else:
+            connection.disconnect(reason)
+
+    # connecting
+
+    def _written(self, _: Result) -> None:
+        self._unwritten = 0
 
     def _requested(
         self, handle: SessionHandle, connection: Connection, will: Will | None, result: Result
@@ -191,8 +222,8 @@ class SpoolingClients(Clients):
         if result.error is None:
             handle.is_requested = True
         elif result != FENCED:
-            self._end(handle, ReasonCode.UNSPECIFIED_ERROR)
-        elif will is not None and connection.is_will_left and not handle.is_requested:
+            self._clients.end(handle, ReasonCode.UNSPECIFIED_ERROR)
+        elif will is not None and connection.is_will_triggered and not handle.is_requested:
             self._held_wills.publish(will)  # the client has died, and its will never reached an owner
 
     def _accept_next(self, client_id: str) -> None:
@@ -210,7 +241,7 @@ class SpoolingClients(Clients):
 
     def _discard_exchanges(self, handle: SessionHandle) -> None:
         """Ahead of a new session's CONNACK, so that a crash cannot bring them back."""
-        if handle in self._waiting_since:
+        if self._clients.is_waiting(handle):
             self._spool.exchanges.resume(handle.client_id, False, None, self._registry[handle].core.limits)
 
     def _is_open(self, handle: SessionHandle) -> bool:
@@ -224,7 +255,7 @@ class SpoolingClients(Clients):
         ):
             return
         client_id, connection = handle.client_id, self._registry[handle]
-        self._waiting_since.pop(handle, None)
+        self._clients.stop_waiting(handle)
         if handle.phase is not Phase.CONNECTED:  # otherwise the grant has arrived
             handle.session_present = not handle.clean_start and client_id in self._known
             if handle.expiry and not handle.session_present:
@@ -235,34 +266,24 @@ class SpoolingClients(Clients):
         handle.may_precede_will = connection.will is not None and (
             self._has_restarted
             or client_id in self._unreported_wills
-            or any(self._registry[one].is_will_left for one in self._registry.queue(client_id))
+            or any(self._registry[one].is_will_triggered for one in self._registry.queue(client_id))
         )
         handle.is_provisional = True
-        handle.is_persistent = connection.is_kept = handle.is_persistent or handle.session_present
+        handle.is_persistent = connection.is_persistent = handle.is_persistent or handle.session_present
         self._send_connack(handle, None)
-
-    def _accept(self, handle: SessionHandle, session: Session | None) -> None:
-        if not handle.is_provisional or handle.phase is not Phase.CONNECTED:
-            super()._accept(handle, session)
-            return
-        connection, handle.is_provisional = self._registry[handle], False
-        if session is not None and not self._context.config.spool_qos2:
-            connection.core.session.inbound.inherit(session.inbound)
-        connection.registered()
-        self._update(handle)
 
     def _send_connack(self, handle: SessionHandle, session: Session | None) -> None:
         limits = self._registry[handle].core.limits
         session = self._spool.exchanges.resume(handle.client_id, handle.session_present, session, limits)
         self._known.connected(handle.client_id, handle.expiry)
         self._update(handle)
-        super()._send_connack(handle, session)
+        self._clients.send_connack(handle, session)
 
     def _update_all(self) -> None:
-        for handle in self._handles():
+        for handle in self._clients.handles():
             if self._is_open(handle):
                 self._update(handle)
-                self._request_next(handle.client_id)
+                self._clients.request_next(handle.client_id)
 
     def _update(self, handle: SessionHandle) -> None:
         """Defer a connection's subscription changes for as long as they cannot complete."""
@@ -283,11 +304,11 @@ class SpoolingClients(Clients):
 
     def _lose(self, handle: SessionHandle) -> None:
         """Register a released connection again, unless its client has lost state or its will is published."""
-        if handle.phase not in (Phase.ASKING, Phase.CONNECTED):
+        if handle.phase not in (Phase.REQUESTED, Phase.CONNECTED):
             return
         connection = self._registry[handle]
         core = connection.core
-        is_intact = (handle.phase is Phase.ASKING and not handle.is_requested) or not (
+        is_intact = (handle.phase is Phase.REQUESTED and not handle.is_requested) or not (
             handle.is_persistent
             or connection.will is not None
             or core.has_unconfirmed_changes
@@ -295,43 +316,20 @@ class SpoolingClients(Clients):
         )
         # A delayed publish may have waited for the quota; it is then fenced, and never acknowledged.
         is_intact &= not any(one.topic.startswith(DELAYED_PREFIX) for one in connection.unconfirmed)
-        if core.state is not State.CONNECTED or core.is_draining or connection.is_given_up or not is_intact:
-            connection.is_given_up = True
-            self._end(handle, ReasonCode.SERVER_BUSY)
+        if core.state is not State.CONNECTED or core.is_draining or connection.is_fenced or not is_intact:
+            connection.is_fenced = True
+            self._clients.end(handle, ReasonCode.SERVER_BUSY)
             return
         renewed = replace(
             handle, id=new_connection_id(), phase=Phase.HELD, is_provisional=True, is_requested=False
         )
-        self._remove(handle)
+        self._clients.remove(handle)
         self._registry.add(connection, renewed)
         self._held_wills.hold(handle.client_id, will_of(connection), handle.expiry)
         self._update(renewed)
-        self._request_next(handle.client_id)
+        self._clients.request_next(handle.client_id)
 
     def _reconnect(self, handle: SessionHandle) -> None:
         """Have a healthy client connect again, without publishing its will (I8)."""
         self._registry[handle].will = None
-        self._end(handle, ReasonCode.SERVER_BUSY)
-
-    def _refuse(self, connection: Connection, reason: ReasonCode) -> None:
-        if connection.handle is not None and connection.handle.is_provisional:
-            self._end(connection.handle, reason)
-        else:
-            super()._refuse(connection, reason)
-
-    def _take_over(self, handle: SessionHandle) -> None:
-        connection = self._registry[handle]
-        super()._take_over(handle)
-        if connection.core.is_draining and (handle.is_provisional or not self.is_online):
-            # Its backlog may be waiting for the link.
-            self._loop.call_later(_FINAL_ACKS, connection.disconnect, ReasonCode.SESSION_TAKEN_OVER)
-
-    def _end(self, handle: SessionHandle, reason: ReasonCode) -> None:
-        connection = self._registry.get(handle.id)
-        if connection is None or connection.core.state is not State.CONNECTED:
-            super()._end(handle, reason)
-        elif connection.unconfirmed:
-            connection.disconnect_after_backlog(reason, acknowledged=True)
-            self._loop.call_later(_FINAL_ACKS, connection.disconnect, reason)
-        else:
-            connection.disconnect(reason)
+        self._clients.end(handle, ReasonCode.SERVER_BUSY)

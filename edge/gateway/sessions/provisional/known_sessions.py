@@ -43,7 +43,7 @@ class KnownSessions:
         return _LOCAL + client_id in self._spool.notes
 
     def set_local(self, client_id: str, is_local: bool) -> None:
-        """See `is_local`."""
+        """Record whether only this edge knows the session."""
         if is_local != self.is_local(client_id):
             self._spool.note(_LOCAL + client_id, b"" if is_local else None)
 

@@ -55,7 +55,7 @@ class RetainedDelivery:
         counters: Counters,
         request_probe: Callable[[], None],
     ) -> None:
-        """Args: `request_probe` makes an idle downlink report its progress to `order`."""
+        """`request_probe` makes an idle downlink report its progress to `order`."""
         self.order: LiveOrder[Connection] = LiveOrder()
         self._link, self._local, self._counters, self._request_probe = link, local, counters, request_probe
         self._paging = Paging(link, self.order)
@@ -145,7 +145,7 @@ class RetainedDelivery:
                 pending.read_id,
                 connection.client_id,
                 filters,
-                is_persistent=connection.is_kept,
+                is_persistent=connection.is_persistent,
                 is_application=connection.handle is not None and connection.handle.client_type == APPLICATION,
                 missed_since=previous.snapshot if previous else None,
             )
@@ -198,8 +198,8 @@ class RetainedDelivery:
 
 def _send_first(connection: Connection, reading: Reading) -> None:
     connection.send_first(reading.progress)
-    if reading.queued_end and connection.feed_progress is not None:
-        connection.send_first(partial(connection.feed_progress, reading.queued_end))
+    if reading.queued_end and connection.feed is not None:
+        connection.send_first(partial(connection.feed.progress, reading.queued_end))
 
 
 def _pop_first(queues: dict[Connection, deque[PendingPacket]], connection: Connection) -> PendingPacket:

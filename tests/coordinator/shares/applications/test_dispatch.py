@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contracts.application_shares import SOURCES, EntityMarks
+from contracts.application_shares import SOURCES, GroupDeduplication
 from contracts.share_strategies import UNKNOWN, Origin
 from coordinator.shares.applications.dispatch import Delivery, GroupMessage, GroupPartition
 from coordinator.shares.applications.members import Member, Members
@@ -32,11 +32,11 @@ def test_a_returned_message_is_only_for_its_group_and_never_a_duplicate():
         for at, (id, group) in enumerate(records)
     ]
     assert [one and one.offset for one in taken] == [0, None, 2]
-    assert partition.marks == EntityMarks()
+    assert partition.deduplication == GroupDeduplication()
 
 
 def test_duplicate_and_malformed_records_are_skipped() -> None:
-    partition = GroupPartition(2, 77, 10, EntityMarks({0: 5}))
+    partition = GroupPartition(2, 77, 10, GroupDeduplication({0: 5}))
     taken = [
         partition.take(10, b"old", headers((0, 5))),
         partition.take(11, b"new", headers((0, 6), b"2")),
@@ -50,9 +50,9 @@ def test_duplicate_and_malformed_records_are_skipped() -> None:
     assert taken[1] == GroupMessage(77, 11, 2, b"new", headers((0, 6), b"2"), origin)
     assert taken[6] == GroupMessage(77, 17, 1, b"", headers((1, 0)), origin)
     assert [taken[i] for i in (0, 2, 3, 4, 5)] == [None] * 5
-    assert (partition.next_offset, partition.marks, partition.unreadable) == (
+    assert (partition.next_offset, partition.deduplication, partition.unreadable) == (
         18,
-        EntityMarks({0: 6, 1: 0}),
+        GroupDeduplication({0: 6, 1: 0}),
         2,
     )
 

@@ -19,7 +19,7 @@ def resume(harness: Harness, client: FakeClient, kept: tuple[Subscription, ...])
 
 
 @pytest.mark.parametrize("form", ["{}", "$share/g/{}", "$queue/{}"])
-async def test_each_filter_is_allowed_or_refused_alone(form: str) -> None:
+async def test_each_filter_is_allowed_or_rejected_alone(form: str) -> None:
     harness, client = Harness(), FakeClient("a/.*", "nobody")
     asked = [form.format(filter) for filter in ("a/+", "b", "#", "a/#")]
     assert harness.subscribe(client, *asked, "nobody") == [1, 0x87, 0x87, 1, 0x87]

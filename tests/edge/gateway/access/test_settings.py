@@ -26,7 +26,7 @@ def test_which_settings_enable_access_control(
 ) -> None:
     for name, value in environment.items():
         monkeypatch.setenv(name, value)
-    assert GatewayConfig(node="gw1", kafka="k:1").asks_who is asks
+    assert GatewayConfig(node="gw1", kafka="k:1").checks_clients is asks
 
 
 def test_the_database_password_is_hidden() -> None:

@@ -46,9 +46,9 @@ class FakeClient:
     is_slow = False
     outflow: Outflow | None = None
 
-    def __init__(self, client_id: str, *, is_kept: bool = False) -> None:
+    def __init__(self, client_id: str, *, is_persistent: bool = False) -> None:
         self.client_id = client_id
-        self.is_kept = is_kept
+        self.is_persistent = is_persistent
         self.core = ServerConnection(ServerLimits(), 0.0)
         self.core.receive_data(packet_bytes(Connect(client_id, V5, clean_start=True), V5), 1.0)
         self.core.accept()
@@ -105,12 +105,12 @@ class Setting:
     def __init__(self, *clients: FakeClient) -> None:
         self.clients = {client.client_id: client for client in clients}
         self.local: LocalSubscriptions[Connection] = LocalSubscriptions()
-        self.marks = DeduplicationOffsets()
+        self.deduplication = DeduplicationOffsets()
         self.counters = Counters()
         self.tracing = SimpleNamespace(active=None)
         self.fanout = Fanout(
             self.local,
-            self.marks,
+            self.deduplication,
             self.counters,
             lambda _: None,
             lambda _: None,
@@ -123,13 +123,13 @@ class Setting:
         """As `NodeSubscriptions` does it, floors included."""
         connection = cast(Connection, self.clients[client_id])
         held = self.local.holders(filter).get(connection)
-        floors = self.marks.floors() if held is None else held.floors
+        floors = self.deduplication.floors() if held is None else held.floors
         wanted = Subscription(
             subscription.qos, subscription.no_local, subscription.retain_as_published,
             subscription.subscription_id, floors,
         )  # fmt: skip
         if self.local.add(connection, filter, wanted):
-            self.marks.hold(filter)
+            self.deduplication.hold(filter)
 
     def take(self, sent: Sent, *filters: str) -> None:
         for filter in filters:
@@ -180,7 +180,7 @@ async def test_own_messages_arrive_through_a_filter_without_no_local() -> None:
 
 
 async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
-    here = Setting(FakeClient("c", is_kept=True))
+    here = Setting(FakeClient("c", is_persistent=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
     here.take(Sent((0, 0), "a/b", 1), "a/+")  # the router writes a/b's record to the log
@@ -191,9 +191,9 @@ async def test_a_persisted_delivery_is_not_duplicated_at_qos_0() -> None:
 
 async def test_a_subscription_that_is_newer_than_the_message_does_not_hold_it_back() -> None:
     """The message predates the subscription, so the persisted log has no record of it."""
-    here = Setting(FakeClient("c", is_kept=True))
+    here = Setting(FakeClient("c", is_persistent=True))
     here.subscribe("c", "a/+", Subscription(0, subscription_id=1))
-    here.marks.see(0, 5)  # as reported by the reader of another log
+    here.deduplication.see(0, 5)  # as reported by the reader of another log
     here.subscribe("c", "a/b", Subscription(1, subscription_id=2))
     here.take(Sent((0, 5), "a/b", 1), "a/+")
     assert here.got("c") == [(b"0:5", 0, False, (1,))]
@@ -349,7 +349,7 @@ async def test_qos_0_above_a_clients_rate_is_dropped() -> None:
     slow, other = FakeClient("c"), FakeClient("d")
     here = Setting(slow, other)
     rate = Rate([Window(2, 3_600)])
-    slow.outflow = Outflow(cast(Connection, slow), [rate], [rate], None, lambda _: None)
+    slow.outflow = Outflow(cast(Connection, slow), [rate], [rate], None)
     for client in ("c", "d"):
         here.subscribe(client, "t", Subscription(1))
     for number in range(3):

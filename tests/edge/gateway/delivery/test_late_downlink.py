@@ -1,4 +1,4 @@
-"""P08 (c): a gateway's consumer gets its partitions long after messages for its clients were written."""
+"""A gateway's consumer gets its partitions long after messages for its clients were written."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from tests.edge.gateway.delivery.test_fanout import HELD, FakeClient, Record, Se
 class KeptClient(FakeConnection):
     """A client of both delivery paths."""
 
-    is_kept = True
+    is_persistent = True
     is_slow = False
     outflow = None
 

@@ -42,7 +42,7 @@ class Resuming:
             "limits": ServerLimits(),
         }
         connection: Any = SimpleNamespace(
-            core=SimpleNamespace(state=State.AWAITING_ACCEPT), is_kept=False,
+            core=SimpleNamespace(state=State.AWAITING_ACCEPT), is_persistent=False,
             handle=SimpleNamespace(client_type=client_type, is_persistent=is_persistent),
         )  # fmt: skip
         kept = PersistentSessions(**parts)
@@ -76,7 +76,7 @@ def test_a_client_is_accepted_after_its_subscriptions_are_rerouted(client_type: 
     resuming = Resuming(client_type)
     resuming.make_ready()
     assert resuming.done == ["served"]
-    assert resuming.connection.is_kept
+    assert resuming.connection.is_persistent
     resuming.finish()
     assert resuming.done == ["served", "attached", "accepted"]
 
@@ -84,7 +84,7 @@ def test_a_client_is_accepted_after_its_subscriptions_are_rerouted(client_type: 
 def test_a_non_persistent_resume_also_waits_for_rerouting() -> None:
     resuming = Resuming(is_persistent=False)
     assert resuming.done == ["served"]
-    assert not resuming.connection.is_kept
+    assert not resuming.connection.is_persistent
     resuming.finish()
     assert resuming.done == ["served", "accepted"]
 

@@ -135,8 +135,8 @@ async def test_jobs_stay_in_the_session_if_its_queue_cannot_be_read_in_time(memb
     jobs = member.assign(5)
     await member.world.run()
     member.world.held.add(TOPICS.attachments)
-    member.edge.client.handle = SimpleNamespace(leaves_will=end == "takeover")
-    member.edge.client.is_given_up = end == "fence"
+    member.edge.client.handle = SimpleNamespace(is_evicted=end == "takeover")
+    member.edge.client.is_fenced = end == "fence"
     sent = await member.disconnect()
     member.world.held.clear()
     await member.connect(GROUP, sent=sent)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -30,22 +31,23 @@ class Limited(Harness):
         self.now = 1_000.0
         asyncio.get_running_loop().time = lambda: self.now  # type: ignore[method-assign]
         self.woken: list[Connection] = []
-        rates = open_rates(GatewayConfig(node="gw1", kafka="none", **settings), self.woken.append)
+        rates = open_rates(GatewayConfig(node="gw1", kafka="none", **settings))
         assert rates is not None
         self.rates: ClientRates = rates
 
     def accepted(self, connection: Connection) -> None:
         self.rates.accepted(connection)
+        connection.feed = SimpleNamespace(
+            pump=lambda: self.woken.append(connection), completed=lambda _: None
+        )
 
     def resume(self, connection: Connection, *rest: Any) -> None:
-        connection.is_kept = connection.handle is not None and connection.handle.is_persistent
+        connection.is_persistent = connection.handle is not None and connection.handle.is_persistent
         super().resume(connection, *rest)
 
     def ended(self, connection: Connection, event: Any) -> None:
         self.rates.ended(connection)
         super().ended(connection, event)
-
-    def delivery_completed(self, *_: Any) -> None: ...
 
     async def pass_time(self, seconds: float) -> None:
         """Advance the clock and run the timers that are due."""
@@ -166,4 +168,4 @@ async def test_the_total_rate_counts_both_directions_but_delays_no_delivery() ->
 
 
 async def test_no_limiter_is_created_without_limits() -> None:
-    assert open_rates(GatewayConfig(node="gw1", kafka="none"), lambda _: None) is None
+    assert open_rates(GatewayConfig(node="gw1", kafka="none")) is None

@@ -23,7 +23,7 @@ V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _TIMEOUT = 90  # seconds; it normally takes tens of milliseconds
 
 
-async def refusal(address: MqttAddress, client_id: str, expiry: int = 300, **fields: Any) -> str:
+async def rejection(address: MqttAddress, client_id: str, expiry: int = 300, **fields: Any) -> str:
     """The rejection reason; empty if the client is accepted, in which case it stays connected."""
     try:
         await join(address, client_id, expiry, **fields)
@@ -36,7 +36,7 @@ async def refused(where: Sequence[MqttAddress], name: Callable[[], str]) -> str:
     """Connect to alternating gateways until one rejects; recent grants may exceed the quota."""
     async with asyncio.timeout(_TIMEOUT):
         for address in cycle(where):
-            if told := await refusal(address, name()):
+            if told := await rejection(address, name()):
                 return told
     return ""
 
@@ -56,19 +56,19 @@ async def test_quotas_are_cluster_wide(start: Starting, unique: Callable[[str], 
     devices = [await join(where[number % 2], unique(f"q{number}"), 300) for number in range(4)]
     assert "0x97" in await refused((other, one), lambda: unique("app"))
     assert "0x97" in await refused(where, lambda: unique("more"))
-    assert "0x88" in await refusal(one, unique("more"), version=V3_1_1)  # return code 3
+    assert "0x88" in await rejection(one, unique("more"), version=V3_1_1)  # return code 3
 
     name = devices[0]._name
     devices[0].drop()
     await devices[0].ended
     returned = await join(other, name, 300)
     assert present(returned)  # an existing session may always reconnect
-    assert "0x97" in await refusal(other, unique("more"))
+    assert "0x97" in await rejection(other, unique("more"))
 
     for device in devices:
         await end(one, device._name)
     async with asyncio.timeout(_TIMEOUT):
-        while await refusal(other, unique("late")):  # until the ends have been seen there
+        while await rejection(other, unique("late")):  # until the ends have been seen there
             await application.ping()
 
 

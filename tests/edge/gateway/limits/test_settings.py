@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from contracts.session_event import NEVER
 from edge.gateway.limits.rate import Window
-from edge.gateway.limits.session_expiry import ExpiryLimits
+from edge.gateway.limits.settings import ExpiryLimits
 from edge.gateway.settings.config import GatewayConfig
 
 

@@ -16,8 +16,6 @@ from edge.mqtt.events import (
     AuthReceived,
     ConnectionEnded,
     ConnectReceived,
-    DeliveryCompleted,
-    DeliveryReceived,
     ReleaseReceived,
     SubscribeReceived,
     UnsubscribeReceived,
@@ -100,10 +98,6 @@ class FakeGateway:
     def subscribe_received(self, connection: Connection, event: SubscribeReceived) -> None: ...
 
     def unsubscribe_received(self, connection: Connection, event: UnsubscribeReceived) -> None: ...
-
-    def delivery_completed(self, connection: Connection, event: DeliveryCompleted) -> None: ...
-
-    def delivery_received(self, connection: Connection, event: DeliveryReceived) -> None: ...
 
     def release_received(self, connection: Connection, event: ReleaseReceived) -> None: ...
 

@@ -56,7 +56,7 @@ async def answered(raw: Raw) -> Packet:
     return packet
 
 
-async def check_refusals(address: MqttAddress) -> None:
+async def check_rejections(address: MqttAddress) -> None:
     """CONNACK says why."""
     for connect_packet, reason in (
         (Connect("c", V5, will=Will("w", b"\xff", properties=TEXT)), 0x99),
@@ -121,7 +121,7 @@ async def test_settings_and_listeners(start: Starting, capsys: pytest.CaptureFix
     where = json.loads(line.removeprefix("LISTENING "))
     assert (where["node"], where["host"], where["port"]) == ("gw1", address.host, address.port)
     assert (where["websocket"]["host"], where["websocket"]["path"]) == ("127.0.0.1", "/mqtt")
-    await check_refusals(address)
+    await check_rejections(address)
     await check_filters(address)
     await check_payloads(address, 0)
     await check_payloads(address, 60)

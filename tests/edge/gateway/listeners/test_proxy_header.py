@@ -152,7 +152,7 @@ def test_a_partial_header_is_incomplete(header: bytes) -> None:
 
 @BOUNDED
 @given(st.sampled_from([header for header, _ in WELL_FORMED]), st.data())
-def test_any_bytes_are_a_header_or_refused(header: bytes, data: st.DataObject) -> None:
+def test_any_bytes_are_a_header_or_rejected(header: bytes, data: st.DataObject) -> None:
     """With a mutated byte or a random suffix, parsing terminates and raises only its own error."""
     at = data.draw(st.integers(0, min(len(header), 300) - 1))
     changed = header[:at] + data.draw(st.binary(min_size=1, max_size=30)) + header[at + 1 :]

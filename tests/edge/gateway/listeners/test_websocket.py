@@ -136,7 +136,7 @@ async def test_subprotocol_negotiation(
         (request() + b"\xff\xff", None),
     ],
 )
-async def test_junk_requests_are_refused(fake_gateway: FakeGateway, sent: bytes, status: int | None) -> None:
+async def test_junk_requests_are_rejected(fake_gateway: FakeGateway, sent: bytes, status: int | None) -> None:
     response = await answer(fake_gateway, sent)
     assert response.startswith(b"HTTP/1.1 %d " % status if status else b""), response
     assert bool(response) == bool(status)

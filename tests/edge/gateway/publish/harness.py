@@ -88,10 +88,8 @@ class FakeConnection:
         self.client_id = "c"
         self.headers: Headers = [("client-id", b"c")]
         self.held_bytes = 0
-        self.is_given_up = False
-        self.is_kept = False
-        self.is_will_left = False
-        self.will: Publish | None = None
+        self.is_fenced = False
+        self.is_persistent = False
         self.permissions: Permissions | None = None
         self.incoming: tuple[Rate, ...] = ()
         self.state = State.CONNECTED

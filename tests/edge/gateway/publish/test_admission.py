@@ -11,7 +11,7 @@ from contracts import delayed_record
 from contracts.link.port import Result
 from contracts.partitioner import partition_of
 from edge.gateway.limits.rate import Rate, Window
-from edge.gateway.publish.admission import will_refusal
+from edge.gateway.publish.admission import will_rejection
 from edge.mqtt.packets import Publish
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -56,7 +56,7 @@ PERMISSIONS = Permissions(Rules(publish=("up/${clientid}/.*",)), "c", None)
 async def test_an_unauthorized_publish_is_rejected(topic: str, qos: int) -> None:
     setting = Setting()
     setting.connection.permissions = PERMISSIONS
-    setting.connection.is_kept = True
+    setting.connection.is_persistent = True
     setting.publish(1, qos, topic=topic)
     setting.publish(0, 0, topic=topic)
     assert setting.connection.confirmed == [(1, ReasonCode.NOT_AUTHORIZED)]
@@ -90,12 +90,12 @@ async def test_an_unauthorized_publish_disconnects_an_mqtt_3_client(qos: int) ->
     ],
 )
 def test_wills_on_reserved_topics_are_rejected(topic: str, reason: ReasonCode | None) -> None:
-    assert will_refusal(Publish(topic, b"gone", qos=1)) is reason
+    assert will_rejection(Publish(topic, b"gone", qos=1)) is reason
 
 
 async def test_qos_2_of_a_persistent_session_is_written_in_a_transaction() -> None:
     setting = Setting()
-    setting.connection.is_kept = True
+    setting.connection.is_persistent = True
     setting.publish(1, 2, topic="$SYS/x")
     setting.publish(2, 2)
     setting.release()
@@ -151,7 +151,7 @@ async def test_delayed_publishes_above_the_quota_are_rejected() -> None:
 
 async def test_qos_2_of_a_persistent_session_is_delayed_in_a_transaction() -> None:
     setting = Setting()
-    setting.connection.is_kept = True
+    setting.connection.is_persistent = True
     setting.publish(1, 2, topic="$delayed/5/a")
     setting.release()
     [(prepared, done)] = setting.fenced
@@ -164,7 +164,7 @@ async def test_qos_2_of_a_persistent_session_is_delayed_in_a_transaction() -> No
 async def test_a_publish_above_the_rate_is_rejected_without_disconnecting(qos: int) -> None:
     setting = Setting()
     setting.connection.incoming = (Rate([Window(2, 3_600)]),)
-    setting.connection.is_kept = qos == 2
+    setting.connection.is_persistent = qos == 2
     for packet_id in range(1, 5):
         setting.publish(packet_id, qos)
     setting.publish(0, 0)
@@ -205,7 +205,7 @@ async def test_unauthorized_publishes_count_towards_the_rate() -> None:
 
 async def test_a_connection_uses_one_producer_at_a_time():
     setting = Setting()
-    setting.connection.is_kept = True
+    setting.connection.is_persistent = True
     for packet_id, qos in ((1, 1), (2, 1), (3, 2), (4, 1), (0, 0)):
         setting.publish(packet_id, qos)
     setting.release()

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import cast
-
 import pytest
 from confluent_kafka import KafkaError
 
 from contracts.link.port import FENCED, Result
 from contracts.session_event import ExchangeReleased
-from edge.gateway.connections.connection import Connection
 from edge.gateway.publish.budgets import Budgets
-from edge.mqtt.packets import Publish
 from edge.mqtt.properties import Properties
 from edge.mqtt.reason_codes import ReasonCode
 from tests.edge.gateway.publish.harness import Setting
@@ -53,35 +49,10 @@ async def test_only_qos_0_of_an_abandoned_connection_is_appended(
     setting.publish(1, payload=b"1")
     setting.publish(0, qos=0, payload=b"0")
     setting.publish(2, qos=2, payload=b"2")
-    setting.connection.is_given_up = True
+    setting.connection.is_fenced = True
     setting.release()
     assert [value for value, _, _ in setting.kafka.appended] == [b"0"]
     setting.kafka.acknowledge(0)
-    assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
-    assert not setting.connection.is_will_left
-
-
-@pytest.mark.parametrize("qos", [0, 1])
-async def test_a_will_names_its_connection(setting: Setting, qos: int) -> None:
-    setting.publish(7, payload=b"7")
-    setting.connection.will = Publish("t", b"gone", qos=qos)
-    setting.ingress.submit(cast(Connection, setting.connection), setting.connection.will)
-    setting.routes.add(0, 0, "t", "gw1")
-    setting.release()
-    setting.kafka.acknowledge(0)
-    [(_, headers, _)], [(will, _)] = setting.kafka.appended, setting.fenced
-    assert [name for name, _ in headers] == ["client-id", "qos", "retain", "routes"]
-    assert (will.message.headers[-1], will.routes) == (("will", b"handle"), headers[-1])
-
-
-@pytest.mark.parametrize("qos", [0, 1])
-async def test_the_will_of_an_abandoned_connection_is_left_to_the_owner(setting: Setting, qos: int) -> None:
-    setting.connection.will = Publish("t", b"gone", qos=qos)
-    setting.ingress.submit(cast(Connection, setting.connection), setting.connection.will)
-    setting.connection.is_given_up = True
-    setting.release()
-    assert not setting.kafka.appended
-    assert setting.connection.is_will_left
     assert setting.ingress.held_bytes == setting.connection.held_bytes == 0
 
 
@@ -243,7 +214,7 @@ async def test_retained_records_keep_the_order_of_the_publishes_when_the_queue_i
 
 async def test_a_freeze_is_detected_before_the_append(setting):
     setting.publish(1, qos=2)
-    setting.watchdog.check = lambda: setattr(setting.connection, "is_given_up", True)
+    setting.watchdog.check = lambda: setattr(setting.connection, "is_fenced", True)
     setting.release()
     assert (setting.kafka.appended, setting.connection.confirmed, setting.ingress.held_bytes) == ([], [], 0)
 

@@ -4,8 +4,8 @@ import pytest
 
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
 from contracts.partitioner import partition_of
-from contracts.session_record import KeptWill
-from contracts.will_record import Will as StoredWill
+from contracts.session_record import StoredWill
+from contracts.will_record import Will as WillRecord
 from coordinator.sessions.effects import PublishWill
 from coordinator.sessions.will_publications import WillPublications
 from edge.mqtt.packets import Will
@@ -48,7 +48,7 @@ async def test_publishes_delayed_messages_wills_and_qos_2_agree(cluster, start, 
 
 def test_a_lost_gateways_will_is_written_and_found_by_the_rule(cluster):
     wills = WillPublications(cluster.kafka, cluster.topics, PARTITIONER, batch_publisher(cluster))
-    lost = [PublishWill("node", KeptWill("connection", StoredWill(DEATH, b"x"), begun_at_ms=0))]
+    lost = [PublishWill("node", StoredWill("connection", WillRecord(DEATH, b"x"), begun_at_ms=0))]
     with transaction(fencing_producer(cluster.kafka, cluster.topics.prefix), cluster.kafka) as writing:
         wills.write(writing, wills.prepare(lost))
     assert wills.prepare(lost).unpublished == []

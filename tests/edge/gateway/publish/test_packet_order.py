@@ -2,6 +2,7 @@
 
 import pytest
 
+from contracts.session_event import ConnectionEnded, ConnectRequested
 from edge.gateway.connections.connection import Connection
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import (
@@ -54,6 +55,13 @@ class Gateway(Guarded):
         super().__init__(*providers)
         self.seen = []
         self.shed = 0
+
+    @property
+    def wills(self):
+        """The payloads of the wills that the owner is told to publish."""
+        stored = {one.connection: one.will for one in self.said if isinstance(one, ConnectRequested)}
+        ends = [one for one in self.said if isinstance(one, ConnectionEnded)]
+        return [stored[one.connection].payload for one in ends if one.is_will_left]
 
     def open(self, *packets):
         connection = Connection(self, ServerLimits(), self.outbox, 1 << 20)

@@ -3,7 +3,7 @@
 from unittest.mock import Mock
 
 from contracts.session_event import Granted, Subscription, encode
-from coordinator.sessions.answers import parts_of
+from coordinator.sessions.transactions import parts_of
 from edge.gateway.sessions.answers import Answers
 from kafkaio import Message
 from tests.edge.gateway.access.harness import until

@@ -9,27 +9,28 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from contracts.link.port import Result
 from contracts.session_event import (
     NEVER,
     ConnectionEnded,
     ConnectRequested,
     DisconnectWanted,
     Granted,
-    Refused,
+    Rejected,
     SessionEvent,
     Subscription,
 )
-from contracts.will_record import Will as KeptWill
+from contracts.will_record import Will as WillRecord
 from coordinator.sessions.ownership import QUOTA_EXCEEDED
 from edge.gateway.connections.connection import Connection, Outbox
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
-from edge.gateway.limits.session_expiry import ExpiryLimits
+from edge.gateway.limits.settings import ExpiryLimits
 from edge.gateway.link.clock import ClusterClock
 from edge.gateway.sessions.clients import Clients
 from edge.gateway.settings.client_types import ClientTypes
 from edge.mqtt.limits import ServerLimits
-from edge.mqtt.packets import ConnAck, Connect, Disconnect, Publish, Will
+from edge.mqtt.packets import ConnAck, Connect, Disconnect, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
 from edge.mqtt.protocol import ProtocolVersion
 from edge.mqtt.reason_codes import ReasonCode
@@ -50,10 +51,8 @@ class Harness:
 
     def __init__(self, persistence=True, longest=None, *, is_remote=False):
         self.said: list[SessionEvent] = []
-        self.wills: list[bytes] = []
-        self.published_wills: list[Publish] = []
-        self.published = asyncio.Event()
         self.resumed: list[tuple[Granted, Callable[[Session | None], None]]] = []
+        self.results = []
         self.is_slow = False
         self.has_fed = True
         self.unfinished: list[Callable[[], None]] = []
@@ -66,17 +65,19 @@ class Harness:
         )
         context = SimpleNamespace(
             config=config,
-            boot="boot",
+            incarnation="boot",
             counters=Counters(),
             link=self.link,
             has_store=persistence,
             clock=ClusterClock(),
         )
-        self.clients = Clients(context, self.registry, self, self, self)
+        self.context = context
+        self.clients = Clients(context, self.registry, self, self)
         self.outbox = Outbox()
 
-    def send(self, client_id, event):
+    def send(self, client_id, event, done=None):
         self.said.append(event)
+        self.results.append(done)
         SessionEvents(self.link).send(client_id, event)
 
     def may_drain(self, _connection):
@@ -85,16 +86,7 @@ class Harness:
     def about_to_read(self) -> None:
         pass
 
-    def publish(self, connection: Connection, packet: Publish, submitted: Callable[[], None]) -> None:
-        if connection.is_given_up:  # as edge.gateway.sessions.will_publishing does
-            connection.is_will_left = True
-        else:
-            self.wills.append(packet.payload)
-            self.published_wills.append(packet)
-        self.published.set()
-        submitted()
-
-    def leave(self, _connection: Connection, _is_kept: bool, done: Callable[[], None]) -> None:
+    def leave(self, _connection: Connection, _is_persistent: bool, done: Callable[[], None]) -> None:
         if self.is_slow:
             self.unfinished.append(done)
         else:
@@ -238,19 +230,20 @@ async def test_an_unsupported_authentication_method_is_rejected() -> None:
 
 @pytest.mark.mqtt(v3="3.1.2-8 3.1.2-12", v5="3.1.2-8")
 @pytest.mark.parametrize("will", [None, Will("t", b"gone")])
-async def test_a_will_is_published_only_if_the_client_set_one(will: Will | None) -> None:
+async def test_a_will_is_triggered_only_if_the_client_set_one(will: Will | None) -> None:
     harness = Harness()
     harness.connected(will=will).eof_received()
-    assert harness.wills == ([b"gone"] if will else [])
+    assert triggered(harness) == [will is not None]
 
 
 @pytest.mark.mqtt(v3="3.1.2-9 3.1.2-16 3.1.2-17", v5="3.1.2-14 3.1.2-15")
 @pytest.mark.parametrize("retain", [False, True])
 async def test_a_will_keeps_its_topic_payload_qos_and_retain(retain: bool) -> None:
     harness = Harness()
-    harness.connected(will=Will("t", b"gone", 2, retain)).eof_received()
-    [packet] = harness.published_wills
-    assert (packet.topic, packet.payload, packet.qos, packet.retain) == ("t", b"gone", 2, retain)
+    harness.connect(will=Will("t", b"gone", 2, retain))
+    will = harness.said[0].will
+    assert (will.topic, will.payload, will.qos) == ("t", b"gone", 2)
+    assert dict(will.headers)["retain"] == b"%d" % retain
 
 
 @pytest.mark.mqtt(v3="3.1.4-2", v5="3.1.4-3")
@@ -270,13 +263,13 @@ async def test_a_takeover_waits_for_the_older_connections_pending_writes() -> No
     newer, newest = harness.connect(), harness.connect()
     assert harness.state(newer) is State.CLOSED  # it never requested a session
     assert harness.words() == []
-    assert harness.wills == [b"gone"]
     harness.unfinished.pop()()
     assert harness.words() == []
     older.held_bytes = 0
     assert older.settled is not None
     older.settled()
     assert harness.words() == ["ConnectionEnded", "ConnectRequested"]
+    assert triggered(harness) == [True]
     harness.grant()
     assert harness.state(newest) is State.CONNECTED
 
@@ -294,7 +287,7 @@ async def test_a_connect_takes_effect_if_the_client_closes_before_the_grant(clea
 
 async def test_a_client_that_is_rejected_before_the_grant_is_reported() -> None:
     harness = Harness()
-    harness.connect(clean_start=False).refuse(ReasonCode.SERVER_UNAVAILABLE)
+    harness.connect(clean_start=False).reject(ReasonCode.SERVER_UNAVAILABLE)
     assert harness.words() == ["ConnectRequested", "ConnectionEnded"]
     harness.grant()  # it comes too late
     assert len(harness.registry) == 0
@@ -331,7 +324,7 @@ async def test_a_rejected_client_is_not_reported() -> None:
     connection = harness.connect()
     [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
-    harness.clients.refused(Refused(asked.connection, 0x8E))
+    harness.clients.rejected(Rejected(asked.connection, 0x8E))
     assert harness.state(connection) is State.CLOSED
     assert harness.words() == ["ConnectRequested"]
 
@@ -362,73 +355,49 @@ def delayed(seconds: int) -> Will:
     )
 
 
-@pytest.mark.mqtt(v5="3.1.2-7 3.1.3-9")
-async def test_a_delayed_will_is_left_to_the_owner_on_reconnect() -> None:
+@pytest.mark.parametrize("is_remote", [False, True])
+@pytest.mark.parametrize("delay", [0, 30])
+@pytest.mark.parametrize("is_graceful", [False, True])
+async def test_the_owner_is_told_whether_to_publish_the_will(is_remote, delay, is_graceful):
+    harness = Harness(is_remote=is_remote)
+    connection = harness.connected(will=delayed(delay), properties=persistent(60))
+    if is_graceful:
+        connection.data_received(write_packet(Disconnect(), V5))
+    connection.connection_lost(None)
+    [ended] = harness.said
+    assert (ended.is_will_left, ended.will_delay, ended.expiry) == (not is_graceful, 0, 60)
+    assert len(harness.registry) == 0
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+async def test_a_takeover_triggers_the_will(is_lost) -> None:
     harness = Harness()
     connection = harness.connected(properties=persistent(60), will=delayed(5))
-    connection.eof_received()
-    [waiting] = harness.said
-    assert isinstance(waiting, ConnectionEnded)
-    assert (waiting.will_delay, waiting.is_will_left) == (5, False)
-    harness.clients.disconnect_wanted(DisconnectWanted("id", waiting.connection))
-    assert harness.wills == []
-    assert isinstance(harness.said[1], ConnectionEnded)
-    assert (harness.said[1].will_delay, harness.said[1].is_will_left) == (0, True)
-    assert len(harness.registry) == 0
+    harness.clients.disconnect_wanted(DisconnectWanted("id", connection.id, is_lost))
+    assert triggered(harness) == [True]
 
 
-@pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8")
-async def test_an_uncancelled_delayed_will_is_published() -> None:
-    harness = Harness()
-    harness.connected(properties=persistent(1), will=delayed(60)).eof_received()
-    assert harness.wills == []
-    await asyncio.wait_for(harness.published.wait(), 120.0)
-    assert harness.words() == ["ConnectionEnded", "ConnectionEnded"]
+def triggered(harness: Harness) -> list[bool]:
+    """For each reported end, whether the owner is to publish the will."""
+    return [event.is_will_left for event in harness.said if isinstance(event, ConnectionEnded)]
 
 
-@pytest.mark.parametrize(("expiry", "wills"), [(60, []), (0, [b"gone"])])
-async def test_a_delayed_will_on_takeover(expiry: int, wills: list[bytes]) -> None:
-    """Only the owner knows whether a persistent session is resumed."""
-    harness = Harness()
-    connection = harness.connected(properties=persistent(expiry), will=delayed(5))
-    assert connection.handle is not None
-    harness.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id))
-    assert harness.wills == wills
-    assert harness.words() == ["ConnectionEnded"]
-    assert left(harness) == [not wills]
-
-
-def left(harness: Harness) -> list[bool]:
-    """For each finally reported end, whether the will is left to the owner."""
-    ends = {
-        event.connection: event.is_will_left for event in harness.said if isinstance(event, ConnectionEnded)
-    }
-    return list(ends.values())
-
-
-async def test_shutdown_disconnects_clients_and_leaves_delayed_wills_to_the_owner() -> None:
+async def test_shutdown_triggers_the_wills_and_learns_where_their_events_are() -> None:
     harness = Harness()
     harness.connected(client_id="one", properties=persistent(60), will=delayed(5))
-    harness.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
-    harness.connected(client_id="three", will=delayed(50))
-    harness.connected(client_id="four", properties=persistent(60), will=delayed(0))
-    harness.connect("five")
+    harness.connected(client_id="two", will=delayed(0))
+    harness.connected(client_id="three")
+    harness.connect("four", will=delayed(0))
     harness.said.clear()
     await harness.clients.close(1.0)
-    assert harness.wills == [b"gone", b"gone"]
-    assert left(harness) == [True, True, False, False, False]
+    assert triggered(harness) == [True, True, False, False]
     assert len(harness.registry) == 0
-
-
-async def test_shutdown_leaves_the_will_of_a_closing_connection_to_the_owner() -> None:
-    harness = Harness()
-    harness.is_slow = True
-    harness.connected(properties=persistent(60), will=delayed(5)).eof_received()
-    closing = asyncio.create_task(harness.clients.close(10.0))
-    await asyncio.sleep(0)
-    harness.unfinished.pop()()
-    await closing
-    assert left(harness) == [True]
+    offsets = asyncio.create_task(harness.clients.wills.last_offsets(60))
+    for offset, done in enumerate(filter(None, harness.results), 7):
+        await asyncio.sleep(0)
+        assert not offsets.done()
+        done(Result(None, 3, offset))
+    assert await offsets == {3: 8}
 
 
 async def test_the_owner_gets_the_will_with_the_connect() -> None:
@@ -437,7 +406,7 @@ async def test_the_owner_gets_the_will_with_the_connect() -> None:
     harness.connect(will=Will("t", b"gone", 1, retain=True, properties=said))
     [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
-    assert asked.will == KeptWill(
+    assert asked.will == WillRecord(
         "t",
         b"gone",
         (
@@ -453,25 +422,13 @@ async def test_the_owner_gets_the_will_with_the_connect() -> None:
     )
 
 
-async def test_a_gateway_that_may_be_lost_leaves_wills_to_their_owners() -> None:
+async def test_a_gateway_that_may_be_lost_ends_its_connections() -> None:
     harness = Harness()
     harness.connected(client_id="one", will=delayed(0))
-    harness.connected(client_id="two", properties=persistent(60), will=delayed(50)).eof_received()
-    harness.connected(client_id="three", properties=persistent(60), will=delayed(50))
-    harness.connected(client_id="four", properties=persistent(60))
-    harness.said.clear()
-    harness.clients.give_up()
-    assert harness.wills == []
-    assert left(harness) == [True, True, True, False]
-
-
-async def test_a_lost_connection_publishes_no_will_locally() -> None:
-    harness = Harness()
-    connection = harness.connected(properties=persistent(60), will=delayed(0))
-    assert connection.handle is not None
-    harness.clients.disconnect_wanted(DisconnectWanted("id", connection.handle.id, is_lost=True))
-    assert harness.wills == []
-    assert harness.words() == ["ConnectionEnded"]
+    harness.connected(client_id="two", properties=persistent(60), will=delayed(50))
+    harness.connected(client_id="three", properties=persistent(60))
+    harness.clients.fence_all()
+    assert triggered(harness) == [True, True, False]
 
 
 @pytest.mark.mqtt(v5="3.2.2-21")
@@ -517,7 +474,7 @@ async def test_a_client_above_the_session_quota_is_rejected(version: ProtocolVer
     connection = harness.connect(version=version)
     [asked] = harness.said
     assert isinstance(asked, ConnectRequested)
-    harness.clients.refused(Refused(asked.connection, QUOTA_EXCEEDED))
+    harness.clients.rejected(Rejected(asked.connection, QUOTA_EXCEEDED))
     [connack] = read_all(connection.core.data_to_send(), version)
     assert isinstance(connack, ConnAck)
     assert connack.reason_code == said

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from contracts.link.port import FENCED, InboundMessage, Result
-from contracts.session_event import DisconnectWanted, InboundExchange, Refused
+from contracts.session_event import DisconnectWanted, InboundExchange, Rejected
 from edge.gateway.sessions.provisional.clients import SpoolingClients
 from edge.gateway.spool.spool import Spool
 from edge.mqtt.inflight import Inbound, Session
@@ -24,13 +24,10 @@ SUBSCRIBE = Subscribe(9, (Subscription("f" * 1_000, 1),))
 class Site(Harness):
     def __init__(self, directory):
         super().__init__(is_remote=True)
-        self.spool, self.handled, self.results, self.session = Spool(directory, "edge", 1 << 20), [], [], None
+        self.spool, self.handled, self.wills, self.session = Spool(directory, "edge", 1 << 20), [], [], None
         self.spool.publish = lambda message: self.wills.append(message.payload)
-        self.context = self.clients._context
         self.context.config.spool_qos2 = False
-        self.clients = SpoolingClients(
-            self.context, self.registry, self, self, self, self.spool, lambda _: False
-        )
+        self.clients = SpoolingClients(self.context, self.registry, self, self, self.spool, lambda _: False)
         self.clients.go_offline()
 
     async def accept(self, **fields):
@@ -179,7 +176,7 @@ async def test_a_disconnect_waits_for_acknowledgements(site):
     connection.held_bytes = 1
     connection.unconfirmed.append(object())
     site.clients.go_online()
-    site.clients.refused(Refused(connection.id, 0x8E))
+    site.clients.rejected(Rejected(connection.id, 0x8E))
     send(connection, Publish("ignored", b""))
     assert (connection.core.state, site.handled) == (State.CONNECTED, [])
     connection.held_bytes = 0
@@ -221,7 +218,7 @@ async def test_only_a_client_without_state_survives_the_release_of_its_session(s
     site.clients.go_online()
     connection = site.connected(**fields)
     site.clients.disconnect_wanted(DisconnectWanted("id", connection.id, is_lost=True))
-    site.clients.give_up()
+    site.clients.fence_all()
     assert (connection.core.state, site.wills) == (State.CLOSED if fields else State.CONNECTED, [])
 
 

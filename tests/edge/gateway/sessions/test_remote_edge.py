@@ -1,16 +1,13 @@
-"""What differs on a remote edge: wills, fences and stalls."""
+"""What differs on a remote edge: fences and stalls."""
 
 import pytest
 
 from contracts.link.messages import CoordinatorChanged
-from contracts.session_event import DisconnectWanted, Refused
+from contracts.session_event import DisconnectWanted, Rejected
 from edge.gateway.sessions import clients
-from edge.mqtt.packets import Disconnect, Will
-from edge.mqtt.properties import Properties
 from edge.mqtt.states import State
-from edge.mqtt.writing import write_packet
 from tests.edge.gateway.access.harness import until
-from tests.edge.gateway.sessions.test_clients import V5, Harness, persistent
+from tests.edge.gateway.sessions.test_clients import Harness
 
 
 @pytest.fixture
@@ -19,26 +16,13 @@ async def edge(monkeypatch):
     return Harness(is_remote=True)
 
 
-@pytest.mark.parametrize("delay", [0, 30])
-@pytest.mark.parametrize("is_graceful", [False, True])
-async def test_the_will_is_left_to_the_owner(edge, delay, is_graceful):
-    will = Will("t", b"gone", properties=Properties(will_delay_interval=delay))
-    connection = edge.connected(will=will, properties=persistent(60))
-    if is_graceful:
-        connection.data_received(write_packet(Disconnect(), V5))
-    connection.connection_lost(None)
-    [ended] = edge.said
-    assert (ended.is_will_left, ended.will_delay, ended.expiry) == (not is_graceful, 0, 60)
-    assert (edge.wills, len(edge.registry)) == ([], 0)
-
-
 async def test_a_fence_is_confirmed_after_the_connections_last_write(edge):
     connection = edge.connected()
     edge.is_slow = True
     fenced = DisconnectWanted("id", connection.id, is_lost=True)
     edge.clients.disconnect_wanted(DisconnectWanted("id", connection.id))
     edge.clients.disconnect_wanted(fenced)
-    assert (connection.core.state, connection.is_given_up, edge.said) == (State.CLOSED, True, [])
+    assert (connection.core.state, connection.is_fenced, edge.said) == (State.CLOSED, True, [])
     edge.unfinished.pop()()
     assert edge.words() == ["ConnectionEnded"]
     edge.clients.disconnect_wanted(fenced)  # a fence that crossed the end must be lifted too
@@ -47,7 +31,7 @@ async def test_a_fence_is_confirmed_after_the_connections_last_write(edge):
 
 
 async def test_a_rejected_connection_reports_its_end(edge):
-    edge.clients.refused(Refused(edge.connect().id, 0x97))
+    edge.clients.rejected(Rejected(edge.connect().id, 0x97))
     assert edge.words() == ["ConnectRequested", "ConnectionEnded"]
 
 

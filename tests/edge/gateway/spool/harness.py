@@ -6,7 +6,7 @@ from contracts import publish_record
 from contracts.link.leases import Committed, EdgeRecord, Join, decode_edge, encode_edge
 from contracts.link.port import InboundMessage, Result
 from coordinator.intake.sources import Effects, Uplink
-from coordinator.publishing.batch_publisher import Prepared
+from coordinator.publishing.records import Prepared
 from edge.gateway.spool.spool import Spool
 from edge.gateway.spool.uplink import SpoolingUplink
 from kafkaio import Message

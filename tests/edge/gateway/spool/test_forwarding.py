@@ -14,9 +14,9 @@ from contracts.link.port import FENCED, Log, Result
 from contracts.link.publishing import GetPublishEnds
 from contracts.wall_clock import epoch_ms
 from coordinator.intake.sources import Effects, Uplink
-from coordinator.publishing.batch_publisher import Prepared
+from coordinator.publishing.records import Prepared
 from edge.gateway.spool.batches import Batch
-from edge.gateway.spool.window import Window
+from edge.gateway.spool.drain import Window
 
 HOUR_MS = 3_600_000
 
@@ -160,7 +160,7 @@ async def test_delayed_messages_are_not_spooled_while_their_quota_is_used_up(sit
     ids=["an hour ago", "the clock was corrected", "from the future"],
 )
 async def test_a_message_keeps_its_time_and_expiry(site, monkeypatch, offset_ms, restarts, age_ms):
-    monkeypatch.setattr("edge.gateway.spool.clock.epoch_ms", lambda: epoch_ms() + offset_ms)
+    monkeypatch.setattr("edge.gateway.spool.backlog.epoch_ms", lambda: epoch_ms() + offset_ms)
     await site.publish("plain")
     await site.publish("expiring", headers=[("message-expiry", b"60"), ("published-at", b"1")])
     monkeypatch.undo()

@@ -30,8 +30,8 @@ async def idle():
 class FakeClient:
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
-        self.has_published = self.is_kept = False
-        self.is_given_up, self.reason, self.answers = False, None, []
+        self.has_published = self.is_persistent = False
+        self.is_fenced, self.reason, self.answers = False, None, []
         self.handle = SimpleNamespace(
             id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent
         )

@@ -52,14 +52,14 @@ class FakeGateway:
 
     def __init__(self, kind):
         self.client = client = FakeClient(is_persistent=kind != "clean")
-        client.permissions, client.is_kept, client.handle.client_type = None, kind != "clean", kind
-        client.feed_progress, client.send_first = None, lambda _: None
+        client.permissions, client.is_persistent, client.handle.client_type = None, kind != "clean", kind
+        client.feed, client.send_first = None, lambda _: None
         client.postpone_answer = lambda _: False
         self.acks, self.events, self.in_flight, self.lookups = [], [], [], []
         client.core.confirm_subscribe = client.core.confirm_unsubscribe = lambda *ack: self.acks.append(ack)
         self.stored, self.ended = set(), []
         self.most_changes = self.most_in_flight = self.round_trips = 0
-        self.local, self.marks = CountingSubscriptions(), DeduplicationOffsets()
+        self.local, self.deduplication = CountingSubscriptions(), DeduplicationOffsets()
         self.coordinator, self.state = FakeCoordinator(), SubscriptionState(Counters())
         services = self.coordinator.services
         SubscriptionRequests(services, None, self.state, lambda callback: callback())
@@ -67,7 +67,7 @@ class FakeGateway:
         link = FakeLink(services)
         link.append = self.append
         retained = RetainedDelivery(link, self.local, Counters(), list)
-        parts = self.local, self.marks, Connections(), self, None, retained
+        parts = self.local, self.deduplication, Connections(), self, None, retained
         self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
 
     def prepare(self, _peer, query, answer):
@@ -96,7 +96,9 @@ class FakeGateway:
 
     def close(self):
         self.client.core.state = State.CLOSED
-        self.subscribing.leave(self.client, self.client.is_kept, lambda: self.ended.append(len(self.stored)))
+        self.subscribing.leave(
+            self.client, self.client.is_persistent, lambda: self.ended.append(len(self.stored))
+        )
 
     async def settle(self, *, has_retained_loaded=True):
         while True:
@@ -174,8 +176,8 @@ async def test_a_close_follows_queued_changes_without_waiting_for_retained_messa
     gateway.close()
     await gateway.settle(has_retained_loaded=False)
     gateway.assert_paced()
-    assert gateway.ended == [COUNT if gateway.client.is_kept else 0]
-    assert len(gateway.local) == len(gateway.marks) == 0
+    assert gateway.ended == [COUNT if gateway.client.is_persistent else 0]
+    assert len(gateway.local) == len(gateway.deduplication) == 0
 
 
 @pytest.mark.parametrize("gateway", ["APPLICATION"], indirect=True)
@@ -188,7 +190,7 @@ async def test_a_close_skips_queued_lookups(gateway):
 
 async def test_a_session_that_may_have_moved_gets_no_queued_subscriptions(gateway):
     gateway.subscribe(FILTERS)
-    gateway.client.is_given_up = True
+    gateway.client.is_fenced = True
     gateway.close()
     await gateway.settle()
     assert gateway.ended == [BATCH]
@@ -212,7 +214,7 @@ async def test_a_resume_finishes_when_all_is_rerouted_or_revoked(gateway):
 )
 async def test_session_events_fit_into_kafka_records(gateway, filters, partitions):
     for partition in range(partitions):
-        gateway.marks.see(partition, 10**12)
+        gateway.deduplication.see(partition, 10**12)
     gateway.subscribe(filters)
     gateway.unsubscribe(filters)
     await gateway.settle()

@@ -21,10 +21,10 @@ def resume(harness: Harness, client: FakeClient, **fields: Any) -> list[str]:
     return done
 
 
-def leave(harness: Harness, client: FakeClient, *, is_kept: bool) -> list[str]:
+def leave(harness: Harness, client: FakeClient, *, is_persistent: bool) -> list[str]:
     """End a connection; the returned list fills when the owner may be notified."""
     done: list[str] = []
-    harness.subscribing.leave(cast(Connection, client), is_kept, lambda: done.append("left"))
+    harness.subscribing.leave(cast(Connection, client), is_persistent, lambda: done.append("left"))
     return done
 
 
@@ -61,14 +61,14 @@ async def test_a_resume_removes_revoked_subscriptions() -> None:
     assert done == ["resumed"]
 
 
-@pytest.mark.parametrize("is_kept", [True, False])
-async def test_a_connections_end_waits_for_its_pending_records(is_kept: bool) -> None:
+@pytest.mark.parametrize("is_persistent", [True, False])
+async def test_a_connections_end_waits_for_its_pending_records(is_persistent: bool) -> None:
     """A record still in flight could overwrite that of the client's next gateway."""
     harness, client = Harness(), FakeClient(".*")
     harness.log.is_held = True
     resume(harness, client, moved=True)
-    done = leave(harness, client, is_kept=is_kept)
-    tombstones = [] if is_kept else [("a/b", False), ("a/#", False)]
+    done = leave(harness, client, is_persistent=is_persistent)
+    tombstones = [] if is_persistent else [("a/b", False), ("a/#", False)]
     assert sorted(harness.log.records[2:]) == sorted(tombstones)
     for _ in range(1 + len(tombstones)):
         harness.log.let_go(1)
@@ -81,7 +81,7 @@ async def test_a_connections_end_waits_for_a_pending_subscribe() -> None:
     harness, client = Harness(), FakeClient(".*")
     harness.log.is_held = True
     harness.ask(client, "a")
-    done = leave(harness, client, is_kept=True)
+    done = leave(harness, client, is_persistent=True)
     assert done == []
     harness.log.let_go(1)
     assert done == ["left"]
@@ -94,7 +94,7 @@ async def test_a_connections_end_waits_for_a_pending_unsubscribe() -> None:
     client.allow()
     harness.subscribing.drop_unauthorized(cast(Connection, client))
     assert harness.local.filters(cast(Connection, client)) == []
-    done = leave(harness, client, is_kept=True)
+    done = leave(harness, client, is_persistent=True)
     assert done == []
     harness.log.let_go(1)
     assert done == ["left"]

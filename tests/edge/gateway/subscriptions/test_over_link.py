@@ -27,7 +27,7 @@ async def test_a_contradicted_subscription_is_rewritten(client, node, online):
 async def test_a_node_that_has_stalled_rewrites_nothing(client):
     edge = Harness()
     edge.subscribe(client, "t")
-    edge.watchdog.check = lambda: setattr(client, "is_given_up", True)
+    edge.watchdog.check = lambda: setattr(client, "is_fenced", True)
     edge.coordinator.write("c", "t", "gw2")
     await idle()
     assert edge.log.qos("t") == [1]
@@ -127,7 +127,7 @@ async def test_a_later_subscribe_does_not_use_an_earlier_query(client):
 
 async def test_automatic_held_and_shared_filters_need_no_query(client):
     edge = Harness(is_remote=True)
-    edge.subscribing.subscribe_unasked(client, [Subscription("t")])
+    edge.subscribing.auto_subscribe(client, [Subscription("t")])
     assert edge.subscribe(client, "t", "$share/g/t") == [1, 1]
 
 

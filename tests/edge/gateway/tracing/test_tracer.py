@@ -84,7 +84,7 @@ def test_a_remote_publish_carries_its_id_to_other_nodes():
     assert untraced.headers == []
 
 
-def test_a_fenced_publish_is_traced_as_refused():
+def test_a_fenced_publish_is_traced_as_rejected():
     trace, message = Trace(TraceSwitch("t", "c1", None, 1), is_remote=True), inbound("c1", "a")
     trace.tracer.received(message, 1)
     trace.tracer.settled(message, FENCED)
@@ -178,7 +178,7 @@ async def test_rejected_and_undelivered_messages_are_traced() -> None:
     assert trace.steps[-1]["reason"] == "slow"
 
 
-def test_a_client_may_refuse_a_message() -> None:
+def test_a_client_may_reject_a_message() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1))
     connection = cast(Connection, SimpleNamespace(client_id="c1"))
     message = KeptMessage(40, "c1", 1, 5, "a", "a", b"", [])

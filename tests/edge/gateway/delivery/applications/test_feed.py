@@ -58,7 +58,7 @@ class Setting:
     ) -> None:  # fmt: skip
         self.client = FakeConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
-        self.marks = DeduplicationOffsets()
+        self.deduplication = DeduplicationOffsets()
         self.told: list[tuple[Progress, Done | None]] = []
         self.has_told = asyncio.Event()
         self.held: list[bool] = []
@@ -67,7 +67,7 @@ class Setting:
         self.feed = ApplicationFeed(
             Sender(connection, "app", self.counters, self.client.find, resumption), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
-            self.marks.see, self.progress_reporter, self.held.append,
+            self.deduplication.see, self.progress_reporter, self.held.append,
         )  # fmt: skip
 
     def _notify(self, client_id: str, event: SessionEvent, durable: Done | None) -> None:
@@ -230,8 +230,8 @@ async def test_a_later_subscription_changes_nothing_about_what_was_sent() -> Non
     here.client.subscriptions = {"a": Subscription(1)}
     here.take(0, qos=2, filter="$share/g/a", partition=SOURCES)
     here.take(1, qos=2)
-    assert here.marks.floors() == (1,)
-    here.client.subscriptions["+"] = Subscription(2, floors=here.marks.floors())
+    assert here.deduplication.floors() == (1,)
+    here.client.subscriptions["+"] = Subscription(2, floors=here.deduplication.floors())
     here.take(2, qos=2)
     assert [one.qos for one in here.client.packets() if isinstance(one, Publish)] == [2, 1, 2]
     again = Setting(sent=(1,))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from edge.gateway.delivery.applications.pacing import BacklogRate
+from edge.gateway.delivery.applications.feed import BacklogRate
 
 
 def taken(pace: BacklogRate, now: float) -> int:

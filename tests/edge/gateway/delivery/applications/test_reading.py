@@ -7,9 +7,9 @@ from hypothesis import strategies as st
 
 from contracts.application_progress import Progress
 from contracts.routed_record import Route
-from edge.gateway.delivery.applications.reading import Reading, Verdict
+from edge.gateway.delivery.applications.reading import Reading, RecordKind
 
-NEW, RECEIVED, NOTHING = Verdict.NEW, Verdict.RECEIVED, Verdict.NOTHING
+NEW, RECEIVED, NOTHING = RecordKind.NEW, RecordKind.RECEIVED, RecordKind.NOTHING
 
 
 def route(offset: int, partition: int = 0, filter: str = "a") -> Route:

@@ -26,7 +26,7 @@ class FakeConnection:
     """A feed's view of a connection; the test controls the client side."""
 
     tracer = handle = None
-    is_given_up = False
+    is_fenced = False
     id = "connection"
 
     def __init__(
@@ -39,7 +39,7 @@ class FakeConnection:
             client_id, version, clean_start=False, properties=Properties(receive_maximum=receive_maximum)
         )
         self._receive(connect)
-        self.core.accept(True, is_kept=True)
+        self.core.accept(True, is_persistent=True)
         self.core.data_to_send()
         self.subscriptions: dict[str, Subscription] = {"a": Subscription(2)}
 

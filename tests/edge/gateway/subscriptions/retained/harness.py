@@ -18,8 +18,8 @@ SUBSCRIBED_AT = 7
 class Client(FakeConnection):
     def __init__(self, receive_maximum=10):
         super().__init__(receive_maximum=receive_maximum)
-        self.is_congested = self.is_kept = False
-        self.handle = self.outflow = self.wants_more = self.feed_progress = None
+        self.is_congested = self.is_persistent = False
+        self.handle = self.outflow = self.wants_more = self.feed = None
 
     def send_first(self, progress):
         """It sends no packet that would wait."""

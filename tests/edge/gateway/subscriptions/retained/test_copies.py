@@ -163,7 +163,7 @@ async def test_no_local(here):
 async def test_a_rate_limit_paces_and_drops_nothing(qos):
     here = Setting(COUNT, receive_maximum=COUNT)
     rate = Rate([Window(10, 3_600)])
-    outflow = here.client.outflow = Outflow(here.client, [rate], [rate], None, lambda _: None)
+    outflow = here.client.outflow = Outflow(here.client, [rate], [rate], None)
     here.client.core.pace(outflow)
     first = await here.subscribed("t/+", qos=qos)
     assert (len(first), here.counters.retained_copies) == (10, 10)

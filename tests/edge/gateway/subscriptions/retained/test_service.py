@@ -151,7 +151,7 @@ async def test_an_ended_subscription_gets_nothing(here):
 
 
 async def test_a_persistent_session_has_its_copies_before_the_suback(here):
-    here.client.is_kept, appender = True, here.coordinator.appender
+    here.client.is_persistent, appender = True, here.coordinator.appender
     here.retain("t", 5)
     here.durable(here.subscribe("t"), "first")
     here.durable(here.subscribe("t"), "later")
@@ -166,7 +166,7 @@ async def test_a_persistent_session_has_its_copies_before_the_suback(here):
 
 
 async def test_a_publish_without_a_route_is_queued_even_if_reported_before_the_suback(here):
-    here.client.is_kept, appender = True, here.coordinator.appender
+    here.client.is_persistent, appender = True, here.coordinator.appender
     here.retain("t", 5)
     await here.begin("t")
     here.retain("t", 6, read=UNROUTED)

@@ -1,0 +1,30 @@
+"""One client's deduplication state, which is small enough to travel with its connection.
+
+It maps each source partition to the offset up to which a router's records for that client are duplicates.
+"""
+
+from __future__ import annotations
+
+from contracts.persisted_log import Repeats
+from contracts.persisted_record import Message
+from contracts.shared_record import is_group, is_of_dispatcher
+
+
+def client_offsets(repeats: Repeats, client_id: str) -> dict[int, int]:
+    """A client's part of its partition's state."""
+    return {
+        source: offset if repeats.has_highest(source, client_id) else offset - 1
+        for source, offset in repeats.highest.items()
+        if not is_of_dispatcher(source)
+    }
+
+
+def advance_offsets(deduplication: dict[int, int], message: Message) -> bool:
+    """Add the client's next message; False if it is a duplicate."""
+    source = message.source_partition
+    if is_of_dispatcher(source) or is_group(message.filter):
+        return True  # only routers write duplicates
+    if message.source_offset <= deduplication.get(source, -1):
+        return False
+    deduplication[source] = message.source_offset
+    return True

@@ -1,0 +1,49 @@
+"""Builds the Kafka records of a publish, for the plain and the transactional writer alike."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.link.port import InboundMessage
+from contracts.ordering import TopicPartitioner
+from contracts.publish_record import packet_id_header
+from coordinator.publishing.delayed_publisher import DelayedSlot
+from coordinator.subscriptions.route_headers import Header
+from sluicemq.formats.headers import PACKET_ID, ROUTES, WILL, Headers
+
+
+class Prepared(NamedTuple):
+    """A message that is ready to be written."""
+
+    message: InboundMessage
+    routes: Header | None = None
+    subscriptions_read: Header | None = None
+    """Set if it is to be retained: how far the subscription log had been read for `routes`."""
+    slot: DelayedSlot | None = None
+    """Set if it goes to `tbmq.msg.delayed`."""
+
+
+class PublishRecords:
+    """Any thread may use it."""
+
+    def __init__(self, topics: KafkaTopics, partitioner: TopicPartitioner) -> None:
+        self._publishes, self._delayed = topics.publishes, topics.delayed
+        self._partition = partitioner.for_producer
+
+    def of(
+        self, message: InboundMessage, routes: Header | None, slot: DelayedSlot | None = None
+    ) -> tuple[str, bytes, Headers, int]:
+        """The Kafka topic, key, headers and partition of a message. With a slot, it is a delayed one."""
+        headers = message.headers
+        if message.exchange:
+            headers = [*headers, packet_id_header(message.exchange)]
+        if slot is not None:
+            return self._delayed, slot.key, [*headers, slot.due_header], slot.partition
+        key = message.topic.encode()
+        return self._publishes, key, [*headers, routes] if routes else headers, self._partition(key)
+
+
+def retained_headers(headers: Headers, subscriptions_read: Header) -> Headers:
+    """The headers of a publish's retained record, except for its id."""
+    return [*(one for one in headers if one[0] not in (PACKET_ID, WILL, ROUTES)), subscriptions_read]

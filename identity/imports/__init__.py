@@ -1,0 +1,1 @@
+"""Imports credentials, rules and blocked clients from CSV and Mosquitto's files, and exports credentials."""

@@ -1,0 +1,83 @@
+"""Blocked clients in CSV: `By` (client-id, username, address), `Value`, `Pattern` (true), `Reason`, `Expires at`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from datetime import UTC, datetime
+from math import inf
+from typing import TYPE_CHECKING
+
+from contracts.wall_clock import epoch_ms
+from identity.block_list import Block, Subject, default_subject
+from identity.errors import InvalidError
+from identity.imports.csv_rows import Lines, Row, at_line, one_of, read_rows, yes_or_no
+from identity.imports.disk_collections import DiskDict
+from identity.imports.import_report import ImportReport
+
+if TYPE_CHECKING:
+    from identity.blocked import BlockedClients
+
+_COLUMNS = ("by", "value", "pattern", "reason", "expires_at")
+
+
+def import_blocks(
+    repository: BlockedClients, text: Lines, *, dry_run: bool = False, ignored_columns: Collection[str] = ()
+) -> ImportReport:
+    """Store all rows of a decoded CSV file, or none. A row without an expiry blocks permanently.
+
+    Raises:
+        InvalidError: A line is invalid; the message has its number.
+    """
+    report, now_ms = ImportReport(), epoch_ms()
+    stored = DiskDict((_key(block), block) for block in repository.scan())
+    blocks: DiskDict[Block] = DiskDict()
+    for number, row in read_rows(text, _COLUMNS, "value", report.warnings, ignored_columns):
+        with at_line(number):
+            block = _block(row).checked()
+        key = _key(block)
+        if before := blocks.get(key) or stored.get(key):
+            report.replaced += 1
+            block = replace(block, reason=row.get("reason", before.reason))
+            if max(_end_ms(block), now_ms) < _end_ms(before):
+                report.widened.append(f"line {number}: the block of {block.value!r} ends earlier")
+        else:
+            report.added += 1
+        report.warnings += (f"line {number}: {warning}" for warning in block.warnings(now_ms))
+        blocks[key] = block
+    if not dry_run:
+        repository.put(blocks.values())
+    return report
+
+
+def _key(block: Block) -> str:
+    return f"{block.subject} {block.is_pattern} {block.value}"
+
+
+def _end_ms(block: Block) -> float:
+    return inf if block.expires_at_ms is None else block.expires_at_ms
+
+
+def parse_time(text: str) -> int:
+    """Parse an ISO 8601 time, UTC by default, into epoch milliseconds.
+
+    Raises:
+        InvalidError: The time is malformed.
+    """
+    try:
+        time = datetime.fromisoformat(text.upper())
+    except ValueError:
+        raise InvalidError(f"{text!r} is not a valid time: use the form 2030-12-31T18:00:00Z") from None
+    return int((time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp() * 1000)
+
+
+def _block(row: Row) -> Block:
+    by = row.get("by") or default_subject(row["value"], "write address or client-id in a column named By")
+    expires_at = row.get("expires_at", "").strip()
+    return Block(
+        one_of(Subject, by, "by"),
+        row["value"],
+        yes_or_no(row.get("pattern", ""), "pattern"),
+        row.get("reason", ""),
+        parse_time(expires_at) if expires_at else None,
+    )

@@ -1,0 +1,72 @@
+"""Writes credentials as CSV that `identity.imports.credentials_file` reads back."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterable
+from typing import TextIO
+
+from identity.credentials import BasicCredentials, Credentials, ScramCredentials, X509Credentials
+from identity.credentials_row import encode_verifiers
+from identity.imports.credentials_file import UNRESTRICTED
+from identity.imports.spreadsheet_cells import escape_cell
+
+_COLUMNS = (
+    "Name",
+    "Kind",
+    "Client type",
+    "Client ID",
+    "Username",
+    "Common name",
+    "Common name is pattern",
+    "Pub auth rule patterns",
+    "Sub auth rule patterns",
+)
+
+
+def export_credentials(credentials: Iterable[Credentials], *, with_hashes: bool = False) -> str:
+    """The text that `write_credentials` writes."""
+    output = io.StringIO()
+    write_credentials(credentials, output, with_hashes=with_hashes)
+    return output.getvalue()
+
+
+def write_credentials(
+    credentials: Iterable[Credentials], output: TextIO, *, with_hashes: bool = False
+) -> int:
+    """Write CSV that is safe to open in a spreadsheet, and return the number of credentials.
+
+    It contains no secret unless `with_hashes` is set. `output` must not translate line endings.
+    """
+    columns = (*_COLUMNS, "Password hash") if with_hashes else _COLUMNS
+    writer = csv.DictWriter(output, columns, extrasaction="ignore", quoting=csv.QUOTE_ALL)
+    writer.writeheader()
+    count = 0
+    for one in credentials:
+        writer.writerow(_row(one))
+        count += 1
+    return count
+
+
+def _row(one: Credentials) -> dict[str, str]:
+    cells: dict[str, str | None] = {"Name": one.name, "Kind": one.kind, "Client type": one.client_type}
+    match one:
+        case BasicCredentials():
+            cells |= {
+                "Client ID": one.client_id,
+                "Username": one.username,
+                "Password hash": one.password_hash,
+            }
+        case X509Credentials():
+            cells |= {"Common name": one.common_name, "Common name is pattern": str(one.is_pattern).lower()}
+        case ScramCredentials():
+            cells |= {"Username": one.username, "Password hash": encode_verifiers(one.verifiers)}
+    return {column: escape_cell(value or "") for column, value in cells.items()} | {
+        "Pub auth rule patterns": _rules_cell(one.rules.publish),
+        "Sub auth rule patterns": _rules_cell(one.rules.subscribe),
+    }
+
+
+def _rules_cell(rules: tuple[str, ...] | None) -> str:
+    return UNRESTRICTED if rules is None else ";".join(map(escape_cell, rules))

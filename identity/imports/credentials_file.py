@@ -1,0 +1,185 @@
+"""Imports credentials from CSV, with TBMQ's columns. A column that the file lacks keeps the stored value."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from itertools import chain
+
+from identity.answers import NO_RULES, ClientType, Rules
+from identity.credentials import (
+    BasicCredentials,
+    Credentials,
+    Kind,
+    ScramCredentials,
+    ScramVerifier,
+    X509Credentials,
+    check_credentials,
+)
+from identity.credentials_row import decode_verifiers
+from identity.errors import InvalidError
+from identity.filter_rules import FILTER
+from identity.hash_formats import looks_like_hash
+from identity.imports.credentials_import import CredentialsImport, Hashing, with_password
+from identity.imports.csv_rows import Lines, Row, at_line, lines_of, one_of, read_rows, yes_or_no
+from identity.imports.disk_collections import DiskList
+from identity.imports.import_report import ImportReport
+from identity.imports.spreadsheet_cells import unescape_cell
+from identity.passwords import SCRAM_MECHANISMS, check_hash
+from identity.stored_credentials import StoredCredentials
+
+UNRESTRICTED = "*"
+"""A patterns cell that allows everything. It is invalid RE2, so it cannot be a pattern."""
+
+_COLUMNS = (
+    "name",
+    "kind",
+    "client_type",
+    "client_id",
+    "username",
+    "password",
+    "password_hash",
+    "common_name",
+    "common_name_is_pattern",
+    "publish_filters",
+    "subscribe_filters",
+    "pub_auth_rule_patterns",
+    "sub_auth_rule_patterns",
+    "description",
+)
+_UNUSED_COLUMNS = {
+    Kind.BASIC: ("common_name",),
+    Kind.X509: ("client_id", "username", "password", "password_hash"),
+    Kind.SCRAM: ("client_id", "common_name"),
+}
+_MOSQUITTO_ENTRY = re.compile(r"[^:\n]+:\$(?:6|7|argon2id)\$")
+
+
+def import_credentials(
+    repository: StoredCredentials,
+    text: Lines,
+    *,
+    allow_no_password: bool = False,
+    dry_run: bool = False,
+    ignored_columns: Collection[str] = (),
+    hashing: Hashing | None = None,
+) -> ImportReport:
+    """Store all rows of a decoded CSV file, or none. Blocking: each password takes about 25 ms of CPU.
+
+    Raises:
+        InvalidError: A line is invalid. The message has its number and no password.
+        EntryExistsError: A row conflicts with other credentials or a concurrent change.
+    """
+    lines = lines_of(text)
+    first = next(lines, "\n")
+    if _MOSQUITTO_ENTRY.match(first):
+        raise InvalidError("this is a Mosquitto password file: use `sluicemq credentials import-mosquitto`")
+    batch = CredentialsImport(repository, allow_no_password=allow_no_password, hashing=hashing)
+    for number, row in read_rows(
+        chain([first], lines), _COLUMNS, "name", batch.report.warnings, ignored_columns
+    ):
+        with at_line(number):
+            credentials = _merge(row, batch.stored.get(unescape_cell(row["name"])))
+            batch.add(number, credentials, row.get("password", ""))
+        batch.report.warnings += (
+            f"line {number}: {credentials.kind} credentials ignore the {column.replace('_', ' ')}"
+            for column in _UNUSED_COLUMNS[credentials.kind]
+            if row.get(column)
+        )
+    return batch.finish(dry_run=dry_run)
+
+
+def read_credentials(lines: Iterable[str]) -> list[Credentials]:
+    """Parse the lines of a CSV file without a database, so missing columns get their defaults. Blocking.
+
+    Raises:
+        InvalidError: A line is invalid.
+    """
+    text = "\n".join(line.rstrip("\r\n") for line in lines)
+    parsed = []
+    for number, row in read_rows(text, _COLUMNS, "name", DiskList()):
+        with at_line(number):
+            parsed.append(with_password(_merge(row, None), row.get("password", "")))
+            check_credentials(parsed[-1])
+    return parsed
+
+
+def _merge(row: Row, stored: Credentials | None) -> Credentials:
+    client_type = row.get("client_type") or (stored.client_type if stored else ClientType.DEVICE)
+    rules = stored.rules if stored else NO_RULES
+    return replace(
+        _authentication(row, stored),
+        client_type=one_of(ClientType, client_type, "client type"),
+        rules=Rules(
+            _rules(row.get("pub_auth_rule_patterns"), row.get("publish_filters"), rules.publish),
+            _rules(row.get("sub_auth_rule_patterns"), row.get("subscribe_filters"), rules.subscribe),
+        ),
+    )
+
+
+def _authentication(row: Row, stored: Credentials | None) -> Credentials:
+    """The fields that depend on the kind. `stored` may be of another kind and lack some of them."""
+
+    def value(column: str) -> str:
+        return unescape_cell(row[column]) if column in row else getattr(stored, column, None) or ""
+
+    name, password_hash = value("name"), row.get("password_hash")
+    if password_hash and row.get("password"):
+        raise InvalidError("the row has both a password and a password hash: empty one of them")
+    if looks_like_hash(row.get("password", "")):
+        raise InvalidError(
+            "the password is a hash, which no client would send: put it in the column Password hash"
+        )
+    match one_of(Kind, row.get("kind") or (stored.kind if stored else Kind.BASIC), "kind"):
+        case Kind.BASIC:
+            if password_hash:
+                check_hash(password_hash)
+            return BasicCredentials(
+                name=name,
+                client_id=value("client_id") or None,
+                username=value("username") or None,
+                password_hash=password_hash or getattr(stored, "password_hash", None),
+            )
+        case Kind.X509:
+            is_pattern = isinstance(stored, X509Credentials) and stored.is_pattern
+            if "common_name_is_pattern" in row:
+                is_pattern = yes_or_no(row["common_name_is_pattern"], "common name is pattern")
+            return X509Credentials(name=name, common_name=value("common_name"), is_pattern=is_pattern)
+        case Kind.SCRAM:
+            verifiers = _verifiers(password_hash) if password_hash else getattr(stored, "verifiers", {})
+            return ScramCredentials(name=name, username=value("username"), verifiers=verifiers)
+
+
+def _verifiers(cell: str) -> dict[str, ScramVerifier]:
+    invalid = InvalidError("the password hash is not a SCRAM verifier: export it again, or give a password")
+    try:
+        verifiers = decode_verifiers(cell)
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        raise invalid from None
+    for mechanism, verifier in verifiers.items():
+        if (
+            mechanism not in SCRAM_MECHANISMS
+            or type(verifier.iterations) is not int
+            or verifier.iterations < 1
+        ):
+            raise invalid
+    return verifiers
+
+
+def _rules(
+    patterns: str | None, filters: str | None, stored: tuple[str, ...] | None
+) -> tuple[str, ...] | None:
+    if patterns is None and filters is None:
+        return stored
+    if patterns == UNRESTRICTED:
+        if filters:
+            raise InvalidError(
+                f"{UNRESTRICTED} allows everything, so the filters have no effect: empty one cell"
+            )
+        return None
+    return (*_items(patterns), *(FILTER + filter for filter in _items(filters)))
+
+
+def _items(cell: str | None) -> list[str]:
+    return [unescape_cell(item.strip()) for item in (cell or "").split(";") if item.strip()]

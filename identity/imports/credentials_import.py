@@ -1,0 +1,154 @@
+"""An all-or-nothing import of credentials, independent of the file format and of its size."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from itertools import islice
+
+from cryptography.fernet import Fernet
+
+from identity.credentials import BasicCredentials, Credentials, ScramCredentials, check_credentials
+from identity.credentials_row import lookup_key
+from identity.errors import EntryExistsError, InvalidError
+from identity.imports.disk_collections import DiskDict
+from identity.imports.import_report import ImportReport, widened_credentials
+from identity.passwords import hash_password, scram_verifiers
+from identity.rules import Action, patterns_of, syntax_warnings
+from identity.stored_credentials import StoredCredentials
+
+_PASSWORDS_PER_THREAD = 25  # in a batch: about a second between progress reports
+
+
+@dataclass(frozen=True)
+class Hashing:
+    """How an import hashes plain passwords."""
+
+    threads: int = 4
+    """Each takes a core and 19 MiB. The default leaves room for the rest of a server."""
+    progress: Callable[[int, int], None] = lambda _done, _total: None
+    """Called with the number of hashed passwords and their total: at the start, and after each batch."""
+
+    @classmethod
+    def on_all_cores(cls, progress: Callable[[int, int], None]) -> Hashing:
+        """Use every core that this process may run on."""
+        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+        return cls(cores or 1, progress)
+
+
+class CredentialsImport:
+    """Collects validated entries on disk. Hashing is slow, so it starts only once all are valid. Blocking."""
+
+    def __init__(
+        self,
+        repository: StoredCredentials,
+        *,
+        allow_no_password: bool = False,
+        hashing: Hashing | None = None,
+    ) -> None:
+        self.stored: DiskDict[Credentials] = DiskDict()
+        """The credentials before the import, by name."""
+        self.report = ImportReport()
+        self._repository = repository
+        self._allow_no_password = allow_no_password
+        self._hashing = hashing or Hashing()
+        self._owners: DiskDict[str] = DiskDict()
+        self._lines: DiskDict[int] = DiskDict()
+        self._entries: DiskDict[Credentials] = DiskDict()
+        self._passwords: DiskDict[bytes] = DiskDict()
+        self._cipher = Fernet(Fernet.generate_key())  # plain passwords must not reach the disk
+        self._unrestricted: Counter[Action] = Counter()
+        for one in repository.scan():
+            self.stored[one.name] = one
+            self._owners[lookup_key(one)] = one.name
+
+    def add(self, line: int, credentials: Credentials, password: str | None = None) -> None:
+        """Validate one entry; `password` is its new password, if any.
+
+        Raises:
+            InvalidError: It is invalid or repeats a name.
+            EntryExistsError: Other credentials are for the same client.
+        """
+        name, before = credentials.name, self.stored.get(credentials.name)
+        if self._lines.setdefault(name, line) != line:
+            raise InvalidError(f"the name is already used in line {self._lines[name]}: remove one of them")
+        if password and isinstance(credentials, ScramCredentials):
+            # The fewest iterations that SCRAM allows validate the characters; `finish` computes the real verifiers.
+            credentials = replace(credentials, verifiers=scram_verifiers(password, iterations=4_096))
+        check_credentials(credentials)
+        if not password and _is_open(credentials):
+            self._check_open(before, credentials)
+        self._claim_client(before, credentials)
+        self._count(before, credentials)
+        self._entries[name] = credentials
+        if password:
+            self._passwords[name] = self._cipher.encrypt(password.encode())
+        self.report.warnings += (f"line {line}: {text}" for text in syntax_warnings(credentials.rules))
+        if before is not None and (changes := "; ".join(widened_credentials(before, credentials))):
+            self.report.widened.append(f"line {line}: {name!r} {changes}")
+
+    def finish(self, *, dry_run: bool) -> ImportReport:
+        """Store all entries in one transaction, unless this is a dry run.
+
+        Raises:
+            EntryExistsError: Somebody changed one of these credentials during the import.
+        """
+        for action in Action:
+            if count := self._unrestricted[action]:
+                self.report.warnings.append(f"{count} of the new credentials may {action} to everything")
+        if not dry_run:
+            self._hash_passwords()
+            self._repository.put_if_unchanged(self._entries.values(), self.stored)
+        return self.report
+
+    def _hash_passwords(self) -> None:
+        done, total = 0, len(self._passwords)
+        if total:
+            self._hashing.progress(done, total)
+        names = iter(self._passwords)
+        with ThreadPoolExecutor(self._hashing.threads) as pool:
+            while batch := list(islice(names, self._hashing.threads * _PASSWORDS_PER_THREAD)):
+                entries = [self._entries[name] for name in batch]
+                passwords = [self._cipher.decrypt(self._passwords[name]).decode() for name in batch]
+                self._entries.update((one.name, one) for one in pool.map(with_password, entries, passwords))
+                done += len(batch)
+                self._hashing.progress(done, total)
+
+    def _count(self, before: Credentials | None, after: Credentials) -> None:
+        if before is None:
+            self.report.added += 1
+            self._unrestricted.update(action for action in Action if patterns_of(after.rules, action) is None)
+        else:
+            self.report.replaced += 1
+
+    def _check_open(self, before: Credentials | None, after: Credentials) -> None:
+        was_open = before is not None and _is_open(before) and lookup_key(before) == lookup_key(after)
+        if not (was_open or self._allow_no_password):
+            raise InvalidError(
+                f"the credentials {after.name!r} have no password: give them one, or use --allow-no-password"
+            )
+
+    def _claim_client(self, before: Credentials | None, after: Credentials) -> None:
+        if before is not None:
+            del self._owners[lookup_key(before)]
+        owner = self._owners.setdefault(lookup_key(after), after.name)
+        if owner != after.name:
+            raise EntryExistsError(
+                f"{after.name!r} and {owner!r} are for the same client: remove one of them"
+            )
+
+
+def _is_open(credentials: Credentials) -> bool:
+    return isinstance(credentials, BasicCredentials) and credentials.password_hash is None
+
+
+def with_password(credentials: Credentials, password: str) -> Credentials:
+    """Hash a new password into credentials; an empty one changes nothing. Blocking."""
+    if password and isinstance(credentials, BasicCredentials):
+        return replace(credentials, password_hash=hash_password(password.encode()))
+    if password and isinstance(credentials, ScramCredentials):
+        return replace(credentials, verifiers=scram_verifiers(password))
+    return credentials

@@ -1,0 +1,69 @@
+"""What an import changes, and where it grants more than is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from identity.answers import Rules
+from identity.credentials import Credentials
+from identity.filter_rules import DENY, FILTER, WITHHOLD, covers, split_rule
+from identity.imports.disk_collections import DiskList
+from identity.rules import EVERYTHING, Action, patterns_of
+
+_CLIENT_FIELDS = {
+    "client_id": "client id",
+    "username": "user name",
+    "common_name": "common name",
+    "is_pattern": "'common name is pattern'",
+}
+
+
+@dataclass
+class ImportReport:
+    """The outcome of an import or its dry run. It never contains a secret."""
+
+    added: int = 0
+    replaced: int = 0
+    widened: DiskList[str] = field(default_factory=DiskList)
+    """One line for each change that may allow something that the stored entry did not."""
+    warnings: DiskList[str] = field(default_factory=DiskList)
+    """One line for each thing that was accepted but may be a mistake."""
+
+
+def widened_credentials(before: Credentials, after: Credentials) -> Iterator[str]:
+    """Describe each change that accepts other clients or allows them more."""
+    if before.kind != after.kind:
+        yield f"changes from {before.kind} to {after.kind} authentication"
+    if before.client_type != after.client_type:
+        yield f"changes from {before.client_type} to {after.client_type}"
+    for name, label in _CLIENT_FIELDS.items():
+        old, new = getattr(before, name, None), getattr(after, name, None)
+        if old is not None and new is None:
+            yield f"no longer requires the {label} {old!r}"
+        elif old not in (None, new):
+            yield f"changes its {label} from {old!r} to {new!r}"
+    yield from widened_rules(before.rules, after.rules)
+
+
+def widened_rules(before: Rules, after: Rules) -> Iterator[str]:
+    """Describe new allow rules and removed deny rules. RE2 patterns are compared as text, so any new one counts."""
+    for action in Action:
+        old, new = patterns_of(before, action), patterns_of(after, action)
+        if old is None:
+            continue
+        for rule in (EVERYTHING,) if new is None else new:
+            if not rule.startswith((DENY, WITHHOLD)) and not _is_allowed_by(old, rule):
+                yield f"may {action} to {'everything' if rule == EVERYTHING else split_rule(rule)[1]}"
+        for rule in old:
+            if rule.startswith(DENY) and rule not in (new or ()):
+                yield f"loses the {action} deny rule {split_rule(rule)[1]}"
+
+
+def _is_allowed_by(rules: tuple[str, ...], rule: str) -> bool:
+    if rule in rules or EVERYTHING in rules:
+        return True
+    marker, filter = split_rule(rule)
+    return marker == FILTER and any(
+        kind == FILTER and covers(other, filter) for kind, other in map(split_rule, rules)
+    )

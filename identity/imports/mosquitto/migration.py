@@ -1,0 +1,110 @@
+"""Imports a Mosquitto password file, and optionally its ACL file, as credentials named after the users."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+
+from identity.answers import Rules
+from identity.credentials import ANONYMOUS, BasicCredentials, Credentials, X509Credentials, is_anonymous
+from identity.errors import EntryExistsError, InvalidError
+from identity.filter_rules import FILTER
+from identity.imports.credentials_import import CredentialsImport
+from identity.imports.csv_rows import Lines
+from identity.imports.disk_collections import DiskDict
+from identity.imports.import_report import ImportReport
+from identity.imports.mosquitto.acl_file import AclFile
+from identity.imports.mosquitto.lines import read_lines
+from identity.passwords import check_hash
+from identity.patterns import USERNAME
+from identity.rules import placeholders
+from identity.stored_credentials import StoredCredentials
+from sluicemq.formats.topics import stays_within_level
+
+_SUBJECT = re.compile(r"(?:\A|,)CN=")
+
+
+def import_mosquitto(
+    repository: StoredCredentials, passwords: Lines, acl: Lines | None = None, *, dry_run: bool = False
+) -> ImportReport:
+    """Store all users of the decoded files, or none. Without `acl`, stored rules are kept.
+
+    Raises:
+        InvalidError: Lines are malformed or cannot be expressed; the message has their numbers.
+        EntryExistsError: A user conflicts with stored credentials, or somebody changed them during the import.
+    """
+    acl_file = None if acl is None else AclFile(acl)
+    without_password = DiskDict(acl_file.users() if acl_file else ())
+    batch = CredentialsImport(repository, allow_no_password=True)  # for anonymous clients
+
+    def read_user(number: int, line: str) -> None:
+        user = _user(line, batch.stored)
+        batch.add(number, replace(user, rules=_rules(acl_file, user.name)) if acl_file else user)
+        without_password.pop(user.name, None)
+
+    read_lines(passwords, "password file", read_user)
+    if acl_file:
+        certificates = {one.common_name: one for one in repository.x509() if not one.is_pattern}
+        for name, number in without_password.items():
+            try:
+                _add_without_password(batch, number, name, _rules(acl_file, name), certificates.get(name))
+            except (InvalidError, EntryExistsError) as error:
+                raise type(error)(f"ACL file line {number}: {error}") from None
+        _add_anonymous(batch, acl_file.rules(None))
+    return batch.finish(dry_run=dry_run)
+
+
+def _rules(acl_file: AclFile, name: str) -> Rules:
+    rules = acl_file.rules(name)
+    if not stays_within_level(name) and USERNAME in placeholders(rules):
+        raise InvalidError("%u cannot stand for a name with /, +, # or a leading $: use `topic` lines")
+    return rules
+
+
+def _user(line: str, stored: Mapping[str, Credentials]) -> BasicCredentials:
+    name, _, password_hash = map(str.strip, line.partition(":"))
+    if not password_hash.startswith("$"):
+        raise InvalidError("expected USER:HASH (hash a plain-text file with `mosquitto_passwd -U`)")
+    check_hash(password_hash)
+    user = stored.get(name, BasicCredentials(name=name, username=name))
+    if not isinstance(user, BasicCredentials) or user.username != name:
+        raise _taken(name)
+    return replace(user, password_hash=password_hash)
+
+
+def _add_without_password(
+    batch: CredentialsImport, line: int, name: str, rules: Rules, certificate: X509Credentials | None
+) -> None:
+    """Give the rules to the user's stored credentials, or else to a certificate with its name."""
+    user = batch.stored.get(name)
+    if user is None or getattr(user, "username", None) != name:
+        if user is not None and certificate is None:
+            raise _taken(name)
+        if _SUBJECT.search(name):
+            raise InvalidError(f"{name!r} is a certificate's whole subject: write only its common name")
+        user = certificate or X509Credentials(name=name, common_name=name)
+        if certificate is None:
+            batch.report.warnings.append(
+                f"ACL file line {line}: {name!r} is not in the password file, so its rules go to a client "
+                "certificate with that common name: enable the provider x509, or remove the user if it is obsolete"
+            )
+    batch.add(line, replace(user, rules=rules))
+
+
+def _add_anonymous(batch: CredentialsImport, rules: Rules) -> None:
+    stored = batch.stored.get(ANONYMOUS)
+    if any(rule.startswith(FILTER) for rule in (*(rules.publish or ()), *(rules.subscribe or ()))):
+        if stored is not None and not is_anonymous(stored):
+            raise _taken(ANONYMOUS)
+        batch.report.warnings.append(
+            f"the credentials {ANONYMOUS!r} have the rules for clients without a user name: if mosquitto.conf has "
+            "`allow_anonymous true`, add the provider anonymous, as in SLUICEMQ_AUTH_PROVIDERS=basic,anonymous"
+        )
+    elif stored is None or not is_anonymous(stored):
+        return
+    batch.add(1, replace(stored or BasicCredentials(name=ANONYMOUS), rules=rules))
+
+
+def _taken(name: str) -> EntryExistsError:
+    return EntryExistsError(f"the credentials {name!r} exist for another kind or user: remove them first")

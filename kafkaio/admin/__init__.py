@@ -1,0 +1,1 @@
+"""Administration of Kafka: ACLs, inspection, and changes to existing topics."""

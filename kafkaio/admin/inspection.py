@@ -1,0 +1,77 @@
+"""Read-only queries for partitions, disk usage and consumer groups, for the status command and the console."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from kafkaio.admin.topic_admin import TopicAdmin
+from kafkaio.offsets import Partition
+
+RETRY_SECONDS = 15.0
+"""Outlasts the election after a broker is lost, but is short enough for interactive use."""
+
+
+@dataclass(frozen=True)
+class Group:
+    """A consumer group."""
+
+    name: str
+    state: str
+    members: list[str]
+    """Client ids."""
+    offsets: Mapping[Partition, tuple[int, str]]
+    """Committed offsets with their metadata."""
+
+
+class Inspector(TopicAdmin):
+    """Retries on another broker when one fails. Every method may raise KafkaIOError."""
+
+    def partitions(self) -> dict[str, list[dict[str, Any]]]:
+        """The partition metadata of every topic."""
+        found = self._call(lambda client: client.describe_topics(), RETRY_SECONDS)
+        return {topic["name"]: topic["partitions"] for topic in found}
+
+    def sizes(self, partitions: Mapping[str, Iterable[int]]) -> dict[str, int]:
+        """By topic, the bytes of one replica."""
+        wanted = {name: list(numbers) for name, numbers in partitions.items()}
+        brokers = self._call(lambda client: client.describe_log_dirs(wanted), RETRY_SECONDS) if wanted else []
+        largest: dict[str, dict[int, int]] = {name: {} for name in wanted}
+        for folder in (folder for broker in brokers for folder in broker["log_dirs"]):
+            for topic in folder["topics"]:
+                sizes = largest[topic["name"]]
+                for one in topic["partitions"]:
+                    number = one["partition_index"]
+                    sizes[number] = max(one["partition_size"], sizes.get(number, 0))
+        return {name: sum(sizes.values()) for name, sizes in largest.items()}
+
+    def group_names(self) -> list[str]:
+        """All consumer groups, sorted."""
+        return sorted(
+            group["group_id"] for group in self._call(lambda client: client.list_groups(), RETRY_SECONDS)
+        )
+
+    def groups(self, names: Collection[str]) -> list[Group]:
+        """These consumer groups."""
+        if not names:
+            return []
+        described, offsets = self._call(
+            lambda client: (client.describe_groups(list(names)), client.list_group_offsets(list(names))),
+            RETRY_SECONDS,
+        )
+        return [
+            Group(
+                name,
+                str(described[name]["group_state"]),
+                sorted(str(member["client_id"]) for member in described[name]["members"]),
+                {
+                    # confluent-kafka commits metadata with the terminator of its C string.
+                    (one.topic, one.partition): (committed.offset, (committed.metadata or "").rstrip("\0"))
+                    for one, committed in offsets.get(name, {}).items()
+                    if committed.offset >= 0
+                },
+            )
+            for name in names
+            if name in described
+        ]

@@ -1,0 +1,117 @@
+"""kafka-python's admin client, which has the requests that librdkafka lacks, such as partition reassignment."""
+
+from __future__ import annotations
+
+import logging
+import socket
+import ssl
+import tempfile
+from typing import Any
+
+from kafka.admin import KafkaAdminClient
+from kafka.errors import KafkaError
+from kafka.net.sasl.oauth import AbstractTokenProvider
+
+from kafkaio.admin.oauth import fetch_token
+from sluicemq.kafka.connection import Kafka, KafkaConnection, resolve
+from sluicemq.kafka.errors import KafkaNotReadyError
+from sluicemq.kafka.security import OAuthLogin, PasswordLogin, Tls
+from sluicemq.kafka.timeouts import round_trip
+
+# At debug level these log every request, including the password or token of a login.
+logging.getLogger("kafka.net.connection").setLevel(logging.INFO)
+logging.getLogger("kafka.protocol.parser").setLevel(logging.INFO)
+
+
+def new_python_admin(kafka: Kafka, seconds: float) -> KafkaAdminClient:
+    """Connect, waiting up to `seconds` for the connection and for each request. The caller closes it.
+
+    Raises:
+        KafkaNotReadyError: No broker answers.
+    """
+    connection = resolve(kafka)
+    servers = connection.bootstrap.split(",")
+    arguments = _security_arguments(connection)
+    networks: list[Any] = []
+
+    def new_network(**config: Any) -> Any:
+        networks.append(KafkaAdminClient.DEFAULT_CONFIG["kafka_client"](**config))
+        return networks[-1]
+
+    # Connecting takes a round trip each for TCP, versions and metadata, and up to six for TLS and the login.
+    bootstrap_seconds = round_trip(connection).limit(seconds / min(len(servers), 3), 10)
+    # One server at a time: kafka-python would spend its whole timeout on a frozen one.
+    for server in servers:
+        try:
+            return KafkaAdminClient(
+                bootstrap_servers=[server],
+                client_id="sluicemq-admin",
+                bootstrap_timeout_ms=round(1_000 * bootstrap_seconds),
+                request_timeout_ms=round(1_000 * seconds),
+                kafka_client=new_network,
+                **arguments,
+            )
+        except (KafkaError, OSError, ValueError):
+            while networks:  # a failed constructor leaves its I/O thread running
+                networks.pop().close()
+    raise KafkaNotReadyError(f"No Kafka answers at {connection}: check the address and that it runs.")
+
+
+def _security_arguments(connection: KafkaConnection) -> dict[str, Any]:
+    arguments: dict[str, Any] = {"security_protocol": connection.protocol}
+    if connection.tls:
+        arguments["ssl_context"] = _ssl_context(connection.tls, connection.timeout_ms / 1_000)
+    match connection.login:
+        case PasswordLogin(mechanism, username, password):
+            arguments |= {
+                "sasl_mechanism": mechanism,
+                "sasl_plain_username": username,
+                "sasl_plain_password": password,
+            }
+        case OAuthLogin() as login:
+            arguments |= {
+                "sasl_mechanism": login.mechanism,
+                "sasl_oauth_token_provider": _TokenProvider(login),
+            }
+    return arguments
+
+
+class _BoundedHandshake(ssl.SSLContext):
+    """Completes the handshake with a timeout; kafka-python would wait forever for a frozen broker."""
+
+    seconds: float
+
+    def wrap_socket(self, sock: socket.socket, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        sock.settimeout(self.seconds)
+        kwargs["do_handshake_on_connect"] = True
+        wrapped = super().wrap_socket(sock, *args, **kwargs)
+        wrapped.setblocking(False)
+        return wrapped
+
+
+def _ssl_context(tls: Tls, seconds: float) -> ssl.SSLContext:
+    context = _BoundedHandshake(ssl.PROTOCOL_TLS_CLIENT)
+    context.seconds = seconds
+    if tls.authorities:
+        context.load_verify_locations(cadata=tls.authorities)
+    else:
+        context.load_default_certs()
+    context.check_hostname = tls.verify_hostname
+    if tls.certificate and tls.key:
+        # The ssl module loads keys from files only. This one is readable by its owner alone, and removed at once.
+        with tempfile.NamedTemporaryFile("w") as file:
+            file.write(tls.key + tls.certificate)
+            file.flush()
+            context.load_cert_chain(file.name)
+    return context
+
+
+class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]  # kafka-python has no types
+    def __init__(self, login: OAuthLogin) -> None:
+        self._login = login
+
+    def token(self) -> str:
+        return fetch_token(self._login)
+
+    def extensions(self) -> dict[str, str]:
+        return dict(self._login.extensions)

@@ -1,0 +1,237 @@
+"""Inspects, reconfigures, reassigns and deletes topics, with kafka-python. `kafkaio.topics` creates them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from kafka import TopicPartition, errors
+from kafka.admin import ConfigResource, KafkaAdminClient, OffsetSpec
+
+from contracts.kafka_topics import MIN_IN_SYNC, KafkaTopic
+from kafkaio.admin.python_admin import new_python_admin
+from kafkaio.topics import TopicRejectedError
+from sluicemq.kafka.connection import Kafka, resolve
+from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
+
+RETRY_SECONDS = 60.0
+"""Long enough for a busy cluster to notice a failed broker and to elect a controller and leaders."""
+_PAUSE = 0.1
+_REASSIGNMENT_POLL = 0.5
+
+Assignments = Mapping[tuple[str, int], Sequence[int]]
+"""Broker ids by topic and partition."""
+
+
+@dataclass(frozen=True)
+class Broker:
+    """A running broker."""
+
+    id: int
+    rack: str | None = None
+
+
+@dataclass(frozen=True)
+class TopicState:
+    """A topic as it exists."""
+
+    name: str
+    replicas: Sequence[Sequence[int]]
+    """Broker ids by partition."""
+    config: dict[str, str]
+    """The settings made on the topic itself."""
+    effective: dict[str, str]
+    """All settings, including the cluster's defaults; empty without the DescribeConfigs ACL."""
+
+    @property
+    def partitions(self) -> int:
+        """The number of partitions."""
+        return len(self.replicas)
+
+    @property
+    def replication(self) -> int:
+        """The replicas of the partition that has the fewest."""
+        return min(map(len, self.replicas))
+
+    @property
+    def topic(self) -> KafkaTopic:
+        """Its name, partitions and own settings."""
+        return KafkaTopic(self.name, self.partitions, self.config)
+
+
+class TopicAdmin:
+    """A connection that retries on another broker when one fails. Every method may raise KafkaIOError."""
+
+    def __init__(self, kafka: Kafka, connect_seconds: float) -> None:
+        """Connect with a timeout in seconds; the caller closes it."""
+        self.connection = resolve(kafka)
+        self._client: KafkaAdminClient | None = None
+        self._timeout = min(connect_seconds, self.connection.timeout_ms / 1_000)
+        self._call(lambda _client: None, connect_seconds)
+
+    def close(self) -> None:
+        """Close the connection."""
+        client, self._client = self._client, None
+        if client is not None:
+            client.close()
+
+    def cluster_id(self) -> str:
+        """The cluster's id, which does not depend on its addresses."""
+        return str(self._call(lambda client: client.describe_cluster())["cluster_id"])
+
+    def brokers(self) -> list[Broker]:
+        """The brokers that are running."""
+        found = self._call(lambda client: client.describe_cluster())["brokers"]
+        return [Broker(one["broker_id"], one.get("rack")) for one in found if not one.get("is_fenced")]
+
+    def auto_creates_topics(self) -> bool:
+        """Whether a broker has `auto.create.topics.enable`; False if the cluster does not reveal it."""
+        setting = "auto.create.topics.enable"
+
+        def describe(client: KafkaAdminClient) -> Any:
+            running = [one for one in client.describe_cluster()["brokers"] if not one.get("is_fenced")]
+            resources = [ConfigResource("broker", str(one["broker_id"]), [setting]) for one in running]
+            return client.describe_configs(resources, config_filter="all").get("broker", {})
+
+        return any(found.get(setting, {}).get("value") == "true" for found in self._call(describe).values())
+
+    def names(self, prefix: str = "") -> list[str]:
+        """The topics whose names begin with `prefix`."""
+        return sorted(
+            name for name in self._call(lambda client: client.list_topics()) if name.startswith(prefix)
+        )
+
+    def describe(self, names: Collection[str]) -> dict[str, TopicState]:
+        """Those of the topics that exist, in the order of their names."""
+        if not names:
+            return {}
+        resources = [ConfigResource("topic", name) for name in names]
+        configs = self._call(lambda client: client.describe_configs(resources, config_filter="all"))["topic"]
+        topics = self._call(lambda client: client.describe_topics(list(names)))
+        return {
+            topic["name"]: _state(topic, configs[topic["name"]])
+            for topic in sorted(topics, key=lambda topic: topic["name"])
+            if topic["partitions"]
+        }
+
+    def validate(self, name: str, replication: int = -1) -> tuple[int, int] | None:
+        """The replication and `min.insync.replicas` that a new topic would get; None if there are too few brokers.
+
+        Nothing is created. A replication of -1 asks for the cluster's default, and stays -1 if that is not revealed.
+        """
+
+        def request(client: KafkaAdminClient) -> tuple[int, int] | None:
+            new = {name: {"num_partitions": 1, "replication_factor": replication}}
+            [result] = client.create_topics(new, validate_only=True, raise_errors=False)["topics"]
+            error = errors.for_code(result["error_code"])
+            if error.retriable:
+                raise error(result.get("error_message"))
+            if error is errors.InvalidReplicationFactorError:
+                return None
+            # The real creation reports any other error.
+            in_sync = result.get("configs", {}).get(MIN_IN_SYNC, {}).get("value") or 1
+            return max(replication, result.get("replication_factor", -1)), int(in_sync)
+
+        found: tuple[int, int] | None = self._call(request)
+        return found
+
+    def await_leaders(self, names: Collection[str]) -> None:
+        """Wait until all partitions answer: the metadata names a leader before that broker knows it."""
+
+        def request(client: KafkaAdminClient) -> None:
+            latest = {}
+            for topic in client.describe_topics(list(names)):
+                if topic["error_code"]:
+                    raise errors.for_code(topic["error_code"])(topic["name"])
+                for one in topic["partitions"]:
+                    latest[TopicPartition(topic["name"], one["partition_index"])] = OffsetSpec.LATEST
+            client.list_partition_offsets(latest)
+
+        self._call(request)
+
+    def configure(self, settings: Mapping[str, dict[str, str]]) -> None:
+        """Change these settings, by topic; other settings stay."""
+        if not settings:
+            return
+        resources = [ConfigResource("topic", name, config) for name, config in settings.items()]
+        results = self._call(lambda client: client.alter_configs(resources, raise_on_unknown=False))
+        for name, result in results["topic"].items():
+            if result != "OK":
+                raise TopicRejectedError(
+                    f"Kafka did not change the settings of {name} ({result}): check that this user has AlterConfigs,"
+                    " and leave out what the cluster does not allow with --topic-config NAME="
+                )
+
+    def reassign(self, assignments: Assignments) -> None:
+        """Start moving partitions to these replicas."""
+        if not assignments:
+            return
+        wanted = {TopicPartition(*key): replicas for key, replicas in assignments.items()}
+        for partition, error in self._call(
+            lambda client: client.alter_partition_reassignments(wanted)
+        ).items():
+            if error not in (None, errors.UnknownTopicOrPartitionError):
+                raise TopicRejectedError(f"Kafka did not add replicas to {partition.topic}: {error.__name__}")
+
+    def await_reassignments(self, names: Collection[str]) -> None:
+        """Wait until none of these topics is being reassigned, which takes as long as copying their data."""
+        while any(
+            one.topic in names for one in self._call(lambda client: client.list_partition_reassignments())
+        ):
+            time.sleep(_REASSIGNMENT_POLL)
+
+    def delete(self, names: Collection[str]) -> list[str]:
+        """Delete topics; return those that existed."""
+        deleted = []
+
+        def request(client: KafkaAdminClient) -> None:
+            for result in client.delete_topics(list(names), raise_errors=False)["topics"]:
+                error = errors.for_code(result["error_code"])
+                if error is errors.NoError:
+                    deleted.append(result["name"])
+                elif error is not errors.UnknownTopicOrPartitionError:
+                    raise error(f"cannot delete {result['name']}")
+
+        if names:
+            self._call(request)
+        return deleted
+
+    def _call(self, request: Callable[[KafkaAdminClient], Any], seconds: float | None = None) -> Any:
+        deadline = time.monotonic() + (RETRY_SECONDS if seconds is None else seconds)
+        while True:
+            try:
+                self._client = self._client or new_python_admin(self.connection, self._timeout)
+                return request(self._client)
+            except KafkaNotReadyError:
+                if time.monotonic() >= deadline:
+                    raise
+            except errors.AuthorizationError as error:
+                raise KafkaAccessError(
+                    f"Kafka denied the request ({str(error)[:120]}): grant this user the ACLs in docs/topics.md"
+                ) from error
+            except (errors.KafkaError, OSError, RuntimeError) as error:
+                if not _is_transient(error) or time.monotonic() >= deadline:
+                    raise KafkaNotReadyError(
+                        f"A request to Kafka at {self.connection} failed: {error}"
+                    ) from error
+                if not isinstance(error, errors.UnknownTopicOrPartitionError):
+                    self.close()  # It would keep sending to the broker that it takes for the controller.
+            time.sleep(_PAUSE)
+
+
+def _is_transient(error: Exception) -> bool:
+    # kafka-python raises RuntimeError during a controller election, and UnknownBrokerIdError without a leader.
+    return isinstance(error, errors.RetriableError | errors.UnknownBrokerIdError | OSError | RuntimeError)
+
+
+def _state(topic: Mapping[str, Any], settings: Mapping[str, Mapping[str, Any]]) -> TopicState:
+    partitions = sorted(topic["partitions"], key=lambda one: one["partition_index"])
+    effective = {name: str(entry["value"]) for name, entry in sorted(settings.items())}
+    own = {
+        name: effective[name]
+        for name in effective
+        if settings[name]["config_source"] == "DYNAMIC_TOPIC_CONFIG"
+    }
+    return TopicState(topic["name"], [one["replica_nodes"] for one in partitions], own, effective)

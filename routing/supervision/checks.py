@@ -1,0 +1,85 @@
+"""The router's health checks. None of them blocks or calls the JVM."""
+
+from __future__ import annotations
+
+import time
+
+from routing.supervision.router_stats import STANDBY
+from routing.supervision.supervisor import Supervisor
+from routing.supervision.watchdog import Watchdog
+from sluicemq.kafka.timeouts import round_trip
+from telemetry.health import Check, Failure
+
+REPORT_SECONDS = 30.0
+"""A shorter delay, as in a start or a leader election, stays out of the state record."""
+REPORT_ROLLOVERS = 3
+"""So do fewer consecutive failed rollovers."""
+HEARTBEAT_SECONDS = 5.0
+"""A standby without a heartbeat for this long could not take over."""
+_TOPICS_SHOWN = 5
+
+
+def liveness_checks(watchdog: Watchdog) -> dict[str, Check]:
+    """The checks of `/health/live`."""
+    return {"progress": lambda: watchdog.stalled}
+
+
+def readiness_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Check]:
+    """The checks of `/health/ready`."""
+
+    def query() -> Failure | None:
+        if supervisor.stats.state == STANDBY:
+            return _standby_failure(supervisor)
+        if supervisor.query is None:
+            return Failure("no query is running; messages wait in Kafka")
+        return (
+            None if supervisor.election.is_won else Failure("the router is neither active nor a standby yet")
+        )
+
+    return {"query": query, "routing": lambda: watchdog.routing}
+
+
+def reported_checks(supervisor: Supervisor, watchdog: Watchdog) -> dict[str, Check]:
+    """The checks in the state record, which `sluicemq status` and the console show."""
+
+    def routing() -> Failure | None:
+        if supervisor.stats.state == STANDBY:
+            return _standby_failure(supervisor)
+        failure = watchdog.routing
+        is_sustained = failure is not None and time.time() - (failure.since or 0.0) >= round_trip(
+            supervisor.kafka
+        ).limit(REPORT_SECONDS)
+        return watchdog.stalled or (failure if is_sustained else None)
+
+    def targets() -> Failure | None:
+        if supervisor.stats.state == STANDBY or not (paused := sorted(supervisor.plan.generation.paused)):
+            return None
+        more = f" and {len(paused) - _TOPICS_SHOWN} more" if len(paused) > _TOPICS_SHOWN else ""
+        return Failure(
+            f"messages wait for unavailable Kafka topics: {', '.join(paused[:_TOPICS_SHOWN])}{more}"
+        )
+
+    def rollover() -> Failure | None:
+        stats = supervisor.stats
+        if stats.state == STANDBY or stats.failed_rollovers < REPORT_ROLLOVERS:
+            return None
+        return Failure(f"rollovers keep failing: {stats.last_failure}")
+
+    def hooks() -> Failure | None:
+        error = supervisor.hooks.error if supervisor.hooks else None
+        return (
+            Failure(f"the edited hooks are rejected, and the previous ones apply: {error}") if error else None
+        )
+
+    checks: dict[str, Check] = {"routing": routing, "targets": targets, "rollover": rollover, "hooks": hooks}
+    if supervisor.hooks and supervisor.hooks.failures:
+        checks["hook errors"] = supervisor.hooks.failures.tally.failure
+    return checks
+
+
+def _standby_failure(supervisor: Supervisor) -> Failure | None:
+    ticked_at = supervisor.election.ticked_at
+    limit = round_trip(supervisor.kafka).limit(HEARTBEAT_SECONDS)
+    if ticked_at is not None and time.monotonic() - ticked_at < limit:
+        return None
+    return Failure("the standby cannot take over: Kafka or its JVM does not respond")

@@ -1,0 +1,65 @@
+"""What runs beside the supervisor in the driver: metrics, probes, the watchdog and the state record."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from routing.supervision.checks import liveness_checks, readiness_checks, reported_checks
+from routing.supervision.jvm import Jvm
+from routing.supervision.metrics import PREFIX, last_progress
+from routing.supervision.router_stats import FAILED
+from routing.supervision.status_reporter import describe, router_reporter
+from routing.supervision.supervisor import Supervisor
+from routing.supervision.watchdog import Watchdog
+from sluicemq.kafka.timeouts import round_trip
+from telemetry.addresses import Address
+from telemetry.health import Health
+from telemetry.last_batch import LastBatchCollector
+from telemetry.server import serving
+
+
+@contextmanager
+def observed(
+    supervisor: Supervisor, jvm: Jvm, trigger: str, address: Address | None, router_id: str | None
+) -> Iterator[None]:
+    """Monitor the router for the length of the block, and serve HTTP if there is an address.
+
+    Raises:
+        OSError: The address, given in `filename`, cannot be bound.
+    """
+
+    def stop_reporting() -> None:
+        reporter.stop(round_trip(supervisor.kafka).request_seconds)
+
+    def abort(reason: str) -> None:
+        try:
+            supervisor.stats.last_failure = reason
+            supervisor.stats.enter(FAILED)
+            stop_reporting()
+            sys.stderr.write(f"The router has stopped: {reason}\n")
+            sys.stderr.flush()
+        finally:
+            os._exit(1)  # the main thread may be blocked in the JVM
+
+    watchdog = Watchdog(supervisor, abort, awaits_jvm=lambda: jvm.is_awaited)
+    state = describe(supervisor, trigger, Health.of(reported_checks(supervisor, watchdog)), router_id)
+    reporter = router_reporter(supervisor, state)
+    registry = supervisor.metrics.registry
+    registry.register(LastBatchCollector(PREFIX, {(): lambda: last_progress(supervisor.query)}))
+    ready = readiness_checks(supervisor, watchdog)
+    with ExitStack() as stack:
+        if trigger == "available-now":
+            # It routes no new marker, and must not overwrite the state of a router that runs beside it.
+            del ready["routing"]
+        else:
+            reporter.start()
+            stack.callback(stop_reporting)
+            stack.enter_context(watchdog.running())
+        if supervisor.hooks and (failures := supervisor.hooks.failures):
+            registry.register(failures.tally)
+            stack.enter_context(failures.following(lambda: supervisor.stats.is_active))
+        stack.enter_context(serving(registry, address, ready, live=liveness_checks(watchdog)))
+        yield

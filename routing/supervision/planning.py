@@ -1,0 +1,319 @@
+"""Decides where the next query starts and which target topics it skips, and stores the position."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import secrets
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+
+from contracts.kafka_topics import KafkaTopics
+from kafkaio import Kafka
+from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
+from routing.failures import Failure
+from routing.records import BLOCK_SECONDS, block_seconds
+from routing.routes.kafka import RouteLog
+from routing.supervision.checkpoints import committed_offsets, position_on_disk
+from routing.supervision.generations import FIRST, Generation, Position, SourceOffsets
+from routing.supervision.metrics import RouterMetrics
+from routing.supervision.router_log import RouterLog
+from routing.supervision.survey import Survey, survey_table
+from routing.supervision.target_watch import TargetWatch
+from sluicemq.formats.topics import Shape
+
+REFRESH_SECONDS = 2.0
+"""How often the target topics are checked while a query runs."""
+STALE_RECORDS = 10_000
+"""New subscription records that justify a new table early. Publishes start to wait at about 17,000 matching routes."""
+BACKLOG_RECORDS = 1_000_000
+"""A query that starts further behind needs a while to reach the markers at the log's end."""
+SMALL_TABLE_ROUTES = 50_000
+"""The driver reads a table up to this size itself, which spares eight Python processes and their start. A larger one
+would slow down Spark's planner, and stay in the heap a second time."""
+
+_log = logging.getLogger(__name__)
+
+
+def _new_producer_id() -> str:
+    return f"sluicemq-router-{secrets.token_hex(4)}"
+
+
+@dataclass(frozen=True)
+class QueryPlan:
+    """The literals of a query. Changing one takes a new query."""
+
+    shapes: frozenset[Shape] = frozenset()
+    quarantine: frozenset[str] = frozenset()
+    """Missing topics on which a query has failed."""
+    exact_guard: bool = False
+    """Whether headers count when a record is measured."""
+    generation: Generation = FIRST
+    missing: frozenset[str] = frozenset()
+    """The quarantine, and missing topics of applications, whose routes the table leaves out."""
+    producer_id: str = field(default_factory=_new_producer_id)
+    """The sink's `client.id`. Spark shares one producer among queries with equal options and flushes all of it after
+    each batch, so only a new id gets rid of records that cannot be delivered."""
+    block_seconds: float = BLOCK_SECONDS
+    """That producer's wait for metadata. It changes only with the id, or Spark would make another producer."""
+    source_ends: SourceOffsets | None = None
+    """The end offsets of `tbmq.msg.all` just before the table was surveyed."""
+    checkpoint: Path | None = None
+    """Scratch space for Spark. No other query ever uses it."""
+    survey: Survey | None = None
+    """The route table just before the query read it."""
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether the query starts far behind the end of `tbmq.msg.all`."""
+        starts = self.generation.starts or {}
+        return sum((self.source_ends or {}).values()) - sum(starts.values()) > BACKLOG_RECORDS
+
+    @property
+    def has_small_table(self) -> bool:
+        """Whether its route table loads at once."""
+        return self.survey is not None and self.survey.routes <= SMALL_TABLE_ROUTES
+
+    @property
+    def skipped(self) -> frozenset[str]:
+        """The topics that do not get all their records from this query."""
+        return self.missing.union(self.generation.paused)
+
+
+class Planner:
+    """Derives each plan from the one before. Planning raises `RouteTableError` if Kafka does not answer."""
+
+    def __init__(
+        self,
+        kafka: Kafka,
+        topics: KafkaTopics,
+        snapshot_dir: Path,
+        scratch: Path,
+        metrics: RouterMetrics,
+        may_store: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self._kafka = kafka
+        self._topics = topics
+        self._scratch = scratch
+        self._may_store = may_store
+        self._router_log = RouterLog(kafka, topics)
+        self._saved = Generation(0, None)
+        self._metrics = metrics
+        self._survey = partial(survey_table, kafka, topics, snapshot_dir)
+        self._source = RouteLog(kafka, topics.publishes)
+        self._subscriptions = RouteLog(kafka, topics.subscriptions)
+        self._surveyed_records = 0
+        self._absent_targets = frozenset[str]()
+        self._quarantine = frozenset[str]()
+        self._exact_guard = False
+        self._refresh_at = 0.0
+        self.targets = TargetWatch(kafka, topics)
+
+    def prepare(self, old_checkpoint: str | None) -> None:
+        """Check that Kafka is ready, create the router's topic, and migrate a checkpoint if Kafka has no position."""
+        self._subscriptions.ends()
+        self._source.ends()
+        self._router_log.create()
+        if not old_checkpoint or self._router_log.load() is not None:
+            return
+        if position := position_on_disk(Path(old_checkpoint), self._source.topic):
+            self._verify_source(position.generation, f"the checkpoint {old_checkpoint}")
+            self._router_log.store(position)
+            _log.info("Migrated the checkpoint %s to %s", old_checkpoint, self._topics.router)
+
+    def restart(self, previous: QueryPlan) -> QueryPlan:
+        """Plan a query from the stored position, while this router runs none.
+
+        Raises:
+            CheckpointError: The position is invalid, or does not belong to this `tbmq.msg.all`.
+        """
+        position = self._router_log.load() or Position(previous.generation)
+        if position.generation.offsets is None:
+            _log.warning(
+                "%s has no position; routing %s from its start", self._topics.router, self._source.topic
+            )
+        topic_id = self._verify_source(position.generation, f"the position in {self._topics.router}")
+        self._quarantine |= position.quarantine
+        plan = self._plan(previous, replace(position.generation, topic_id=topic_id))
+        return self._claim(self._with_new_producer(plan))
+
+    def succeed(self, running: QueryPlan, proven: SourceOffsets | None) -> QueryPlan:
+        """Plan a generation to take over from a running one.
+
+        Args:
+            running: The plan of that one.
+            proven: How far it has written to all topics that it does not skip; by default, as far as is known.
+        """
+        plan = self._plan(running, self._reached(running, proven))
+        if plan.skipped - running.skipped:
+            plan = self._with_new_producer(plan)
+        return self._claim(plan)
+
+    def save(self, running: QueryPlan, proven: SourceOffsets | None = None) -> None:
+        """Store the progress of a query, if it has made any. The arguments are those of `succeed`."""
+        reached = self._reached(running, proven)
+        if reached == self._last_saved(running) or not self._may_store():
+            return
+        if running.missing and running.missing & self._source.existing_topics():
+            return  # only the next plan knows where the backlog of a recreated topic starts
+        self._router_log.store(Position(reached, running.quarantine))
+        self._saved = reached
+
+    def unsaved_records(self, running: QueryPlan) -> int:
+        """How many records a successor would have to read again."""
+        return sum(self._source.ends().values()) - sum((self._last_saved(running).offsets or {}).values())
+
+    def is_outdated(self, plan: QueryPlan) -> bool:
+        """Whether a target topic has become unavailable or has returned. Cheap enough to call in a loop."""
+        if time.monotonic() >= self._refresh_at:
+            with contextlib.suppress(RouteTableError):
+                self.targets.refresh(plan.missing)
+            self._refresh_at = time.monotonic() + REFRESH_SECONDS
+        has_returned = bool(plan.missing & self.targets.existing)
+        return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
+
+    def is_table_stale(self) -> bool:
+        """Whether many subscriptions have changed since the last plan; False if Kafka does not answer."""
+        try:
+            return sum(self._subscriptions.ends().values()) - self._surveyed_records >= STALE_RECORDS
+        except RouteTableError:
+            return False
+
+    def is_current(self, plan: QueryPlan) -> bool:
+        """Whether a successor would route exactly as this plan does; False if that is unknown."""
+        if plan.has_backlog or plan.exact_guard:
+            return False  # it would have an endless batch, or newer size limits
+        survey = self.survey()
+        if survey is None or survey != plan.survey:
+            return False
+        return survey.topics - self.targets.existing == self._absent_targets
+
+    def survey(self) -> Survey | None:
+        """The current table, which also keeps its snapshot from expiring; None if Kafka does not answer."""
+        try:
+            return self._survey()
+        except RouteTableError:
+            return None
+
+    def has_new_shapes(self, plan: QueryPlan) -> bool:
+        """Whether filters have shapes that the plan lacks; False if Kafka does not answer."""
+        survey = self.survey()
+        return survey is not None and not survey.shapes <= plan.shapes
+
+    def avoid(self, failure: Failure) -> bool:
+        """Make later plans avoid a failure; False if no plan can."""
+        with contextlib.suppress(RouteTableError):
+            if failure.suspects and (missing := failure.suspects - self._source.existing_topics()):
+                _log.error(
+                    "Kafka topics are missing and get no records until they exist: %s", _names(missing)
+                )
+                self._metrics.quarantines.inc(len(missing))
+                self._quarantine |= missing
+                return True
+        if failure.is_too_large and not self._exact_guard:
+            _log.error("A record was too large for Kafka; measuring headers too from now on")
+            self._exact_guard = True
+            return True
+        return False
+
+    def _plan(self, previous: QueryPlan, reached: Generation) -> QueryPlan:
+        # Before the survey, or a fence could be skipped.
+        starts, ends = self._source.starts(), self._source.ends()
+        survey = self._survey()
+        self._metrics.surveyed(survey)
+        self._surveyed_records = sum(survey.versions.values())
+        applications = {name for name in survey.topics if name.startswith(self._topics.application_prefix)}
+        suspects = self._quarantine | applications
+        self.targets.retain(previous.missing)
+        self.targets.refresh(suspects)
+        existing = self.targets.existing
+        self._quarantine -= existing
+        self._absent_targets = survey.topics - existing
+
+        offsets = self._retained(reached.offsets or starts, starts, "any target")
+        returned = {name: self.targets.last_missing_at(name) for name in previous.missing & existing}
+        backlogs = {
+            name: self._retained(position, starts, name)
+            for name, position in {**returned, **reached.resumed, **reached.paused}.items()
+            if name in existing
+        }
+        paused = {name: backlogs.pop(name, offsets) for name in self._to_pause(reached)}
+        if new := frozenset(paused).difference(reached.paused):
+            _log.error(
+                "Kafka topics are unavailable; their messages wait in %s: %s", self._source.topic, _names(new)
+            )
+        if backlogs:
+            _log.info(
+                "Kafka topics are available again; routing their backlog: %s", _names(frozenset(backlogs))
+            )
+        generation = replace(reached, offsets=offsets, paused=paused, resumed=backlogs)
+        return QueryPlan(
+            survey.shapes,
+            self._quarantine,
+            self._exact_guard,
+            generation,
+            suspects - existing,
+            previous.producer_id,
+            previous.block_seconds,
+            ends,
+            survey=survey,
+        )
+
+    def _with_new_producer(self, plan: QueryPlan) -> QueryPlan:
+        return replace(plan, producer_id=_new_producer_id(), block_seconds=block_seconds(self._kafka))
+
+    def _to_pause(self, generation: Generation) -> frozenset[str]:
+        return self.targets.outages | self.targets.unavailable.intersection(generation.paused)
+
+    def _last_saved(self, running: QueryPlan) -> Generation:
+        return self._saved if self._saved.number == running.generation.number else running.generation
+
+    def _reached(self, running: QueryPlan, proven: SourceOffsets | None) -> Generation:
+        committed = committed_offsets(running.checkpoint, self._source.topic) if running.checkpoint else {}
+        return self._last_saved(running).advance(proven or committed)
+
+    def _retained(self, offsets: SourceOffsets, starts: SourceOffsets, target: str) -> SourceOffsets:
+        """Move offsets up to the log's start. Below it, a real-time task fails or, at offset 0, waits forever."""
+        if lost := sum(max(0, start - offsets.get(number, start)) for number, start in starts.items()):
+            _log.error(
+                "Retention deleted up to %d records of %s before they were routed to %s; skipping them",
+                lost,
+                self._source.topic,
+                target,
+            )
+        return {number: max(start, offsets.get(number, start)) for number, start in starts.items()}
+
+    def _verify_source(self, reached: Generation, origin: str) -> str:
+        """Return the source's topic id, unless its offsets have gone back."""
+        _, topic_id = self._source.identity()
+        try:
+            if reached.topic_id not in (None, topic_id):
+                raise LogTruncatedError(f"{self._source.topic} was recreated, or this is another cluster")
+            ends = self._source.ends()
+            for number, offset in (reached.offsets or {}).items():
+                if number not in ends:
+                    raise LogTruncatedError(f"{self._source.topic} has no partition {number}")
+                if offset > ends[number]:
+                    self._source.bounds(number, offset)
+        except LogTruncatedError as error:
+            raise CheckpointError(
+                f"{origin} does not match Kafka: {error}. New messages would be skipped or "
+                'dropped as duplicates. Check --kafka and --checkpoint, or see "Kafka lost data" in docs/operations.md.'
+            ) from None
+        return topic_id
+
+    def _claim(self, plan: QueryPlan) -> QueryPlan:
+        generation = replace(plan.generation, number=self._router_log.claim())
+        if self._may_store():
+            self._router_log.store(Position(generation, plan.quarantine))
+        self._metrics.missing.set(len(plan.missing))
+        self._metrics.quarantined.set(len(plan.quarantine) + len(generation.paused))
+        checkpoint = self._scratch / f"generation-{generation.number}-{secrets.token_hex(4)}"
+        return replace(plan, generation=generation, checkpoint=checkpoint)
+
+
+def _names(topics: frozenset[str]) -> str:
+    return ", ".join(sorted(topics))

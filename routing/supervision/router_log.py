@@ -1,0 +1,74 @@
+"""The router's position and its generation numbers, in `tbmq.sys.router`."""
+
+from __future__ import annotations
+
+from contracts.kafka_topics import KafkaTopics
+from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS
+from kafkaio import Kafka, KafkaException
+from kafkaio.topics import TopicRejectedError, create_topics, partition_count
+from routing.errors import CheckpointError, RouteTableError
+from routing.routes.kafka import RouteLog
+from routing.supervision.driver_writer import Record, driver_writer
+from routing.supervision.generations import Position
+from sluicemq.formats.errors import RecordError
+from sluicemq.kafka.errors import KafkaNotReadyError
+
+
+class RouterLog:
+    """Every method blocks, and raises `RouteTableError` if Kafka does not answer."""
+
+    def __init__(self, kafka: Kafka, topics: KafkaTopics) -> None:
+        self._kafka = kafka
+        self._topics = topics
+        self._log = RouteLog(kafka, topics.router)
+
+    def create(self) -> None:
+        """Create the topic if it is missing, as after an upgrade.
+
+        Raises:
+            TopicRejectedError: Kafka does not allow it.
+            CheckpointError: It has too few partitions.
+        """
+        try:
+            create_topics(self._kafka, [self._topics.of_router()])
+            count = partition_count(self._kafka, self._log.topic)
+        except TopicRejectedError:
+            raise
+        except KafkaNotReadyError as error:
+            raise RouteTableError(str(error)) from None
+        if count < len(PARTITIONS):
+            raise CheckpointError(
+                f"{self._log.topic} needs {len(PARTITIONS)} partitions but has {count}: "
+                "delete it and run `sluicemq topics create`"
+            )
+
+    def claim(self) -> int:
+        """A generation number above all that any router has had."""
+        return self._append(CLAIMS, b"") + 1
+
+    def load(self) -> Position | None:
+        """The position that was stored last, if any.
+
+        Raises:
+            CheckpointError: The record is invalid.
+        """
+        start, end = self._log.bounds(POSITIONS)
+        values = [record.value() for record in self._log.records(POSITIONS, max(start, end - 1), end)]
+        try:
+            return Position.decode(values[0]) if values and values[0] is not None else None
+        except RecordError as error:
+            raise CheckpointError(
+                f"the last record of {self._log.topic} partition {POSITIONS} is invalid ({error}): append a copy of "
+                "an earlier one, or delete the topic to route the whole log again"
+            ) from None
+
+    def store(self, position: Position | None) -> None:
+        """Replace the position; None removes it. A stale write is safe: it only makes the next start replay more."""
+        self._append(POSITIONS, position.encode() if position else None)
+
+    def _append(self, partition: int, value: bytes | None) -> int:
+        try:
+            [offset] = driver_writer(self._kafka).write([Record(self._log.topic, partition, KEY, value)])
+        except KafkaException as failure:
+            raise RouteTableError(f"cannot write to {self._log.topic}: {failure.args[0].str()}") from None
+        return offset

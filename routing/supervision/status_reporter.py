@@ -1,0 +1,70 @@
+"""Reports a router's state, every few seconds and after each change. Failover does not depend on these records."""
+
+from __future__ import annotations
+
+import os
+import socket
+import uuid
+from collections.abc import Callable, Iterator
+
+from contracts import state_record
+from contracts.state_record import RouterState
+from contracts.wall_clock import epoch_ms
+from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
+from routing.supervision.driver_writer import driver_writer
+from routing.supervision.supervisor import Supervisor
+from telemetry.health import Health
+from telemetry.version import installed_version
+
+
+def router_reporter(supervisor: Supervisor, state: Callable[[], RouterState]) -> StateReporter:
+    """The active router's state is also written under a key that all routers share."""
+
+    def records() -> Iterator[tuple[bytes, bytes]]:
+        key, value = state_record.encode(present := state())
+        yield key, value
+        if present.is_active:
+            yield state_record.ROUTER_KEY, value
+
+    writer, topic = driver_writer(supervisor.kafka), supervisor.topics.states
+    return StateReporter("the router", topic, lambda: writer.producer, records, supervisor.stats.changed)
+
+
+def describe(
+    supervisor: Supervisor, trigger: str, health: Health, router_id: str | None = None
+) -> Callable[[], RouterState]:
+    """Return a function that gives the current state. The id defaults to the host name and process id."""
+    incarnation, started_at_ms, installed = uuid.uuid4().hex, epoch_ms(), installed_version()
+    name = router_id or f"{socket.gethostname()}-{os.getpid()}"
+
+    def state() -> RouterState:
+        plan, stats = supervisor.plan, supervisor.stats
+        routed = plan.generation.offsets if not stats.routed else stats.routed
+        return RouterState(
+            at_ms=epoch_ms(),
+            interval_s=INTERVAL_SECONDS,
+            boot=incarnation,
+            started_at_ms=started_at_ms,
+            state=stats.state,
+            version=installed,
+            trigger=trigger,
+            rollover_seconds=supervisor.rollover_seconds,
+            generation=plan.generation.number,
+            generation_started_at_ms=stats.generation_started_at_ms,
+            rollovers=stats.rollovers,
+            postponed_rollovers=stats.postponed_rollovers,
+            last_rollover_ms=stats.last_rollover_ms,
+            restarts=stats.restarts,
+            last_failure=stats.last_failure,
+            quarantine=tuple(sorted(plan.quarantine)),
+            missing=tuple(sorted(plan.missing)),
+            shapes=len(plan.shapes),
+            routed=tuple(offset for _, offset in sorted((routed or {}).items())),
+            failing=state_record.failing_checks(health.failing()),
+            router_id=name,
+            has_stable_id=bool(router_id),
+            is_active=stats.is_active,
+            takeovers=stats.takeovers,
+        )
+
+    return state

@@ -1,0 +1,173 @@
+"""The steps of docs/operations.md, from commit 96e907ea and under traffic."""
+
+import asyncio
+import subprocess
+import sys
+from contextlib import AsyncExitStack, ExitStack, contextmanager
+from dataclasses import replace
+
+import paho.mqtt.client as paho
+import pytest
+
+from admin.stack import gateway, router, sink
+from admin.stack.data_folder import locked_data_folder
+from admin.stack.gateway import MqttAddress, gateway_part
+from admin.stack.ports import LOOPBACK, free_ports
+from admin.stack.supervisor import Supervisor
+from bench.relay import KafkaRelay
+from edge.mqtt.packets import Will
+from tests.live.peers import eventually
+from tests.upgrade.release import SECOND, Release
+from tests.upgrade.sessions import (
+    QUEUED,
+    SETTINGS,
+    finish_exchanges,
+    leave_exchanges_open,
+    peer,
+    queue_messages,
+    receive_queued,
+    wait_until_stored,
+)
+
+pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
+
+SECONDS = 180
+
+
+@contextmanager
+def persistent_client(address, client_id):
+    """Paho, which reconnects and resends by itself."""
+    client = paho.Client(paho.CallbackAPIVersion.VERSION2, client_id, clean_session=False)
+    client.reconnect_delay_set(1, 1)
+    client.connect(address.host, address.port)
+    client.loop_start()
+    try:
+        yield client
+    finally:
+        client.disconnect()
+        client.loop_stop()
+
+
+class Traffic:
+    """Numbered messages from a gateway at QoS 2, and from the edge at QoS 1."""
+
+    def __init__(self, stack, gateways, edge):
+        self.sent = 0
+        self.acknowledged = {"gateway": [], "edge": []}
+        self.received = {}
+        self._stack = stack
+        self._publishers = {
+            "gateway": self._publisher(gateways[0], "gateway"),
+            "edge": self._publisher(edge, "edge"),
+        }
+
+    def _publisher(self, address, name):
+        client = self._stack.enter_context(persistent_client(address, f"from-{name}"))
+        client.on_publish = lambda _client, _data, mid, *_: self.acknowledged[name].append(mid)
+        return client
+
+    async def subscribe(self, address, client_id, filter):
+        received, granted = self.received.setdefault(client_id, []), []
+        client = self._stack.enter_context(persistent_client(address, client_id))
+        client.on_message = lambda _client, _data, one: received.append((one.topic, one.payload.decode()))
+        client.on_subscribe = lambda *_: granted.append(True)
+        client.subscribe(filter, 2)
+        await eventually(lambda: granted, f"the SUBACK of {client_id}")
+
+    async def publish(self):
+        while True:
+            for (name, client), qos in zip(self._publishers.items(), (2, 1), strict=True):
+                client.publish(f"traffic/{name}", self.sent, qos)
+            self.sent += 1
+            await asyncio.sleep(0.1)
+
+    async def arrives(self, number):
+        """Wait until every subscriber has this message from both publishers."""
+        wanted = {(f"traffic/{name}", str(number)) for name in self._publishers}
+        for client_id, received in self.received.items():
+            await eventually(
+                lambda got=received: wanted <= set(got), f"message {number} at {client_id}", SECONDS
+            )
+
+    def payloads(self, client_id, topic):
+        return [payload for at, payload in self.received[client_id] if at == topic]
+
+
+async def test_a_rolling_upgrade_loses_nothing(tmp_path):
+    release = Release(SECOND, tmp_path / "release", SETTINGS)
+    edge = MqttAddress("edge1", LOOPBACK, *free_ports(1))
+    async with AsyncExitStack() as running:
+        old = running.enter_context(release.stack(tmp_path / "data", gateways=2, partitions=1))
+        data = running.enter_context(locked_data_folder(tmp_path / "new"))
+        relay = running.enter_context(KafkaRelay(old.kafka))
+        supervisor = running.enter_context(Supervisor(data.logs))
+
+        async def start(part, milestone):
+            supervisor.start(part)
+            await asyncio.to_thread(supervisor.wait_for, part.name, milestone, SECONDS)
+
+        edge_part = gateway_part(edge, relay.bootstrap, None, SETTINGS, "edge")
+        edge_part = replace(edge_part, command=[*edge_part.command, "--spool", str(tmp_path / "spool")])
+        await start(replace(release.part(edge_part), name="old-edge"), gateway.ROUTED)
+
+        open_deliveries = await leave_exchanges_open(old.mqtt[0])
+        await queue_messages(old.mqtt[1])
+        await wait_until_stored(old.store, QUEUED)
+        traffic = Traffic(running.enter_context(ExitStack()), old.mqtt, edge)
+        await traffic.subscribe(old.mqtt[1], "device", "traffic/#")
+        await traffic.subscribe(old.mqtt[0], "app-reader", "traffic/#")
+        await traffic.subscribe(old.mqtt[1], "worker", "$share/workers/traffic/#")
+        await traffic.subscribe(edge, "remote", "traffic/#")
+        for address in old.mqtt:
+            await running.enter_async_context(
+                peer(address, will=Will("traffic/will", address.node.encode(), 2))
+            )
+        publishing = asyncio.create_task(traffic.publish())
+        running.callback(publishing.cancel)
+        await traffic.arrives(20)
+
+        create = [
+            sys.executable,
+            "-m",
+            "admin",
+            "topics",
+            "create",
+            "--kafka",
+            old.kafka,
+            "--partitions",
+            "1",
+        ]
+        await asyncio.to_thread(subprocess.run, create, check=True)
+        for name, part, milestone in (
+            ("router", router.router_part(data, old.kafka, 1, name="router2"), router.STARTED),
+            ("sink", sink.sink_part(data, old.kafka, sink.Sinks(old.store)), sink.STARTED),
+        ):
+            await start(part, milestone)
+            await asyncio.to_thread(old.stop_part, name)
+            await traffic.arrives(traffic.sent)
+        for address in old.mqtt:
+            await asyncio.to_thread(old.stop_part, address.node)
+            await start(gateway_part(address, old.kafka, old.store, SETTINGS), gateway.ROUTED)
+            await traffic.arrives(traffic.sent)
+
+        # The old edge acknowledges messages that only its spool has, and the new one must forward them.
+        with relay.refusing():
+            spooled = traffic.sent + 30
+            await eventually(
+                lambda: len(traffic.acknowledged["edge"]) > spooled, "PUBACKs without Kafka", SECONDS
+            )
+            await asyncio.to_thread(supervisor.stop_part, "old-edge")
+            await start(edge_part, gateway.LISTENING)
+            assert str(spooled) not in traffic.payloads("device", "traffic/edge")
+        await traffic.arrives(traffic.sent)
+        publishing.cancel()
+        await traffic.arrives(traffic.sent - 1)
+
+        everything = [str(number) for number in range(traffic.sent)]
+        for client_id in traffic.received:
+            assert traffic.payloads(client_id, "traffic/gateway") == everything, client_id
+            assert list(dict.fromkeys(traffic.payloads(client_id, "traffic/edge"))) == everything, client_id
+            assert traffic.payloads(client_id, "traffic/will") == ["gw1", "gw2"], client_id
+        await finish_exchanges(old.mqtt[1], *open_deliveries)
+        await receive_queued(edge, QUEUED)
+        assert [name for name in supervisor.names if supervisor.restarts(name)] == []
