@@ -302,7 +302,7 @@ class KafkaTopics(MessageTopics):
         return KafkaTopic(self.router, len(router_record.PARTITIONS), dict(_COMPACTED))
 
     def of_coordinators(self, intake_partitions: int, persisted_partitions: int) -> list[KafkaTopic]:
-        """The shared topics that release 0.1.0 did not have; a coordinator creates them if they are missing."""
+        """The shared topics that release 9f661f1 did not have; a coordinator creates them if they are missing."""
         return [
             KafkaTopic(self.inbox, intake_partitions, dict(_INTAKE)),
             # Rewritten with every uplink batch, and read whole when a partition moves.

@@ -316,7 +316,7 @@ def unresponsive_after(state: ComponentState) -> float:
 
 
 silent_after = unresponsive_after
-"""Its name in release 0.1.0."""
+"""Its name in release 9f661f1."""
 
 
 def percentile(ascending: tuple[float, ...], part: float) -> float:

@@ -9,7 +9,7 @@ from sluicemq.kafka.errors import KafkaNotReadyError
 
 
 def create_coordinator_topics(kafka: Kafka, topics: KafkaTopics) -> None:
-    """Add the shared topics that a cluster of release 0.1.0 lacks, and check their partitions.
+    """Add the shared topics that a cluster of release 9f661f1 lacks, and check their partitions.
 
     Raises:
         KafkaNotReadyError: Kafka is unreachable or rejects a topic, or co-partitioned topics differ.

@@ -59,7 +59,7 @@ class Evidence:
         for client_id, session in self._sessions.items():
             is_application = session.client_type == APPLICATION
             if own.name == APPLICATION_CLIENTS:
-                # Release 0.1.0 did not store the credentials.
+                # Release 9f661f1 did not store the credentials.
                 is_proven = bool(session.credentials or (has_database and session.user_name))
                 is_lost = not is_proven and is_application != bool(re.fullmatch(own.value, client_id))
             else:

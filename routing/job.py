@@ -112,7 +112,7 @@ def parse_arguments(arguments: Sequence[str] | None = None) -> Settings:
     parser.add_argument(
         "--checkpoint",
         metavar="DIR",
-        help="a checkpoint of release 0.1.0; read only if Kafka has no position yet",
+        help="a checkpoint of release 9f661f1; read only if Kafka has no position yet",
     )
     parser.add_argument(
         "--router-id",

@@ -92,10 +92,10 @@ LONG_SYSTEM_PATHS = (
     "tests/packaging/test_alerts_example.py",
     "tests/routing/hooks/",
     "tests/routing/test_backlogs.py",
-    "tests/routing/test_checkpoints.py",
+    "tests/routing/supervision/test_checkpoints.py",
     "tests/routing/test_fences.py",
     "tests/routing/test_recovery.py",
-    "tests/routing/test_supervision.py",
+    "tests/routing/supervision/test_supervision.py",
     "tests/sinks/",
 )
 """Only `make test-long` runs the system tests here. tests/repository/test_ci.py names those that must stay in CI."""

@@ -114,7 +114,7 @@ async def replay(
         OSError: A gateway is unreachable.
     """
     subscribers = [Subscriber(filter, qos) for filter in FILTERS for qos in (0, 1, 2)]
-    milestones = PublishCounter()
+    counter = PublishCounter()
     began_at = time.perf_counter()
     clients: list[Client] = []
     roamers: list[RoamingClient] = []
@@ -127,16 +127,16 @@ async def replay(
             roamer = RoamingClient(script.name, _EVERYTHING, 2, subscriber.take)
             roamers.append(roamer)
             await roamer.begin(script.start)
-            travelling.append(asyncio.create_task(roamer.travel(script.stages, milestones, script.report)))
+            travelling.append(asyncio.create_task(roamer.travel(script.stages, counter, script.report)))
         devices = {topic: await _connect(topic.split("/")[1], publish_at) for topic in TOPICS}
         clients += devices.values()
 
         def on_progress(published: int, acknowledged: int, delivered: int) -> None:
-            milestones.update(published)
+            counter.update(published)
             progress(published, acknowledged, delivered)
 
         sent, acknowledgements = await _publish(readings, rate, devices, subscribers, on_progress)
-        milestones.update(len(sent))
+        counter.update(len(sent))
         await _wait_for_ends(subscribers, acknowledgements, idle_timeout)
     finally:
         for task in travelling:

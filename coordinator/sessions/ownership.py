@@ -8,7 +8,8 @@ A session is in one of three states, or there is none:
 
 While a session is CONNECTED or LINGERING, a new connection waits as `pending`, and the holder's node is asked to
 disconnect. The grant follows the holder's end or the loss of its node, so at most one connection is granted (I7). A
-will that its node does not publish is published from here, when its delay or its session ends (I8).
+will is published from here, when its delay or its session ends (I8). Only a gateway before 0.2.0 delays a will itself,
+which makes the session LINGERING.
 
 It does no I/O and reads no clock, so a new owner continues exactly from the last commit.
 """

@@ -1,7 +1,7 @@
-"""Publishes the wills that a remote edge or a lost node has left to the owner.
+"""Publishes the wills that are due.
 
 A will is written in the transaction that deletes it from the owner's state, so it is published exactly once (I8). If
-its node had announced it with `WillBegun`, `tbmq.msg.all` is searched for it first.
+a gateway before 0.2.0 had announced it with `WillBegun`, `tbmq.msg.all` is searched for it first.
 """
 
 from __future__ import annotations

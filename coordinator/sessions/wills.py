@@ -1,7 +1,7 @@
 """The stored wills of one partition. Pure.
 
-A will is stored with its CONNECT. If its node publishes it, the connection's end deletes it. If the node is lost or
-leaves it to the owner, as a remote edge always does, one transaction publishes and deletes it after its delay.
+A will is stored with its CONNECT. If the connection's end triggers it, or its node is lost, one transaction publishes
+and deletes it after its delay. Any other end deletes it.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class StoredWills:
             yield self._store(client_id, StoredWill(connection, will))
 
     def begin(self, client_id: str, begun: WillBegun) -> Iterator[Store]:
-        """Its node is about to publish it."""
+        """A gateway before 0.2.0 is about to publish it."""
         stored = self.of(client_id, begun.connection)
         if stored is not None:
             yield self._store(client_id, replace(stored, begun_at_ms=begun.at_ms))

@@ -1,4 +1,4 @@
-"""Reads checkpoint folders: the commits of a running query, and the position that release 0.1.0 kept on disk."""
+"""Reads checkpoint folders: the commits of a running query, and the position that release 9f661f1 kept on disk."""
 
 from __future__ import annotations
 

@@ -133,7 +133,7 @@ def test_after_an_upgrade_the_sessions_expose_a_misconfigured_first_node(cluster
     cluster.session("sensor")
     cluster.session("app-1", APPLICATION)
     cluster.session("billing", APPLICATION, credentials="basic:billing")
-    cluster.session("older", APPLICATION, user_name="from 0.1.0")
+    cluster.session("older", APPLICATION, user_name="from 9f661f1")
     cluster.session("app-expired", ended_at_ms=1)
     right = {APPLICATION_CLIENTS: "app-.*", ID_VALIDATION: "true"}
     for store, wrong, fact in (

@@ -1,4 +1,4 @@
-"""A coordinator's first start on a cluster of release 0.1.0."""
+"""A coordinator's first start on a cluster of release 9f661f1."""
 
 import pytest
 

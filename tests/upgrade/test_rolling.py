@@ -48,23 +48,36 @@ def persistent_client(address, client_id):
         client.loop_stop()
 
 
+class Publisher:
+    """After a reconnect, Paho would send a new message ahead of those that it resends. This waits for them."""
+
+    def __init__(self, client, topic, qos):
+        self.client, self.topic, self.qos = client, topic, qos
+        self.published = self.acknowledged = 0
+        self._is_resending = False
+        client.on_disconnect = lambda *_: setattr(self, "_is_resending", True)
+        client.on_publish = lambda *_: setattr(self, "acknowledged", self.acknowledged + 1)
+
+    def publish_up_to(self, end):
+        if self.client.is_connected() and self.acknowledged == self.published:
+            self._is_resending = False
+        while self.published < end and not self._is_resending:
+            self.client.publish(self.topic, self.published, self.qos)
+            self.published += 1
+
+
 class Traffic:
     """Numbered messages from a gateway at QoS 2, and from the edge at QoS 1."""
 
     def __init__(self, stack, gateways, edge):
         self.sent = 0
-        self.acknowledged = {"gateway": [], "edge": []}
         self.received = {}
         self._stack = stack
-        self._publishers = {
-            "gateway": self._publisher(gateways[0], "gateway"),
-            "edge": self._publisher(edge, "edge"),
-        }
-
-    def _publisher(self, address, name):
-        client = self._stack.enter_context(persistent_client(address, f"from-{name}"))
-        client.on_publish = lambda _client, _data, mid, *_: self.acknowledged[name].append(mid)
-        return client
+        self.is_growing = True
+        self.publishers = [
+            Publisher(stack.enter_context(persistent_client(address, f"from-{name}")), f"traffic/{name}", qos)
+            for address, name, qos in ((gateways[0], "gateway", 2), (edge, "edge", 1))
+        ]
 
     async def subscribe(self, address, client_id, filter):
         received, granted = self.received.setdefault(client_id, []), []
@@ -76,14 +89,14 @@ class Traffic:
 
     async def publish(self):
         while True:
-            for (name, client), qos in zip(self._publishers.items(), (2, 1), strict=True):
-                client.publish(f"traffic/{name}", self.sent, qos)
-            self.sent += 1
+            self.sent += self.is_growing
+            for publisher in self.publishers:
+                publisher.publish_up_to(self.sent)
             await asyncio.sleep(0.1)
 
     async def arrives(self, number):
         """Wait until every subscriber has this message from both publishers."""
-        wanted = {(f"traffic/{name}", str(number)) for name in self._publishers}
+        wanted = {(publisher.topic, str(number)) for publisher in self.publishers}
         for client_id, received in self.received.items():
             await eventually(
                 lambda got=received: wanted <= set(got), f"message {number} at {client_id}", SECONDS
@@ -154,13 +167,13 @@ async def test_a_rolling_upgrade_loses_nothing(tmp_path):
         with relay.refusing():
             spooled = traffic.sent + 30
             await eventually(
-                lambda: len(traffic.acknowledged["edge"]) > spooled, "PUBACKs without Kafka", SECONDS
+                lambda: traffic.publishers[1].acknowledged > spooled, "PUBACKs without Kafka", SECONDS
             )
             await asyncio.to_thread(supervisor.stop_part, "old-edge")
             await start(edge_part, gateway.LISTENING)
             assert str(spooled) not in traffic.payloads("device", "traffic/edge")
         await traffic.arrives(traffic.sent)
-        publishing.cancel()
+        traffic.is_growing = False
         await traffic.arrives(traffic.sent - 1)
 
         everything = [str(number) for number in range(traffic.sent)]

@@ -74,7 +74,16 @@ async def test_upgrade_from_the_first_release(tmp_path):
 async def test_a_stopped_stack_of_the_second_release_continues_with_its_sql_stores(tmp_path):
     release, data = Release(SECOND, tmp_path / "release", SETTINGS), tmp_path / "data"
     urls = {name: f"sqlite:///{tmp_path}/{name}.db" for name in ("store", "message_store", "database")}
-    release.command("credentials", "add", "sensor", "--client-id", "sensor", "--database", urls["database"])
+    release.command(
+        "credentials",
+        "add",
+        "sensor",
+        "--client-id",
+        "sensor",
+        "--no-password",
+        "--database",
+        urls["database"],
+    )
     with release.stack(data, **urls) as old:
         open_deliveries = await leave_exchanges_open(old.mqtt[0])
         await queue_messages(old.mqtt[0])

@@ -1,4 +1,8 @@
-"""What DEVICEs and APPLICATIONs have in common: one feed for each connection, and leaving share groups."""
+"""What DEVICEs and APPLICATIONs have in common: one feed for each connection, and leaving share groups.
+
+Each kind of feed decides DUP by itself. If a node was lost, a DEVICE's feed guesses as it sends, among its loaded
+backlog and the free packet ids; an APPLICATION's guesses as it reads, and must list offsets that it has not read yet.
+"""
 
 from __future__ import annotations
 

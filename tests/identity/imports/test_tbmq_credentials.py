@@ -13,7 +13,7 @@ from identity.imports.credentials_file import import_credentials
 from identity.stored_credentials import StoredCredentials
 from tests.stores.servers import running
 
-PAGE = Path(__file__).parents[2] / "docs/tbmq.md"
+PAGE = Path(__file__).parents[3] / "docs/tbmq.md"
 TABLE = "mqtt_client_credentials (name text, client_type text, credentials_type text, credentials_value text)"
 
 

@@ -11,7 +11,7 @@ from tests.routing.broker import Broker
 
 
 @pytest.mark.parametrize(
-    ("text", "moment"),
+    ("text", "position"),
     [
         ("latest", LogPosition(end=LATEST)),
         ("1764410400000", LogPosition(at_ms=1764410400000)),
@@ -20,8 +20,8 @@ from tests.routing.broker import Broker
         ('{"1": 4, "0": 3}', LogPosition(offsets=((0, 3), (1, 4)))),
     ],
 )
-def test_valid_positions_are_parsed(text: str, moment: LogPosition) -> None:
-    assert LogPosition.parse(text) == moment
+def test_valid_positions_are_parsed(text: str, position: LogPosition) -> None:
+    assert LogPosition.parse(text) == position
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Migrating a checkpoint folder of release 0.1.0."""
+"""Migrating a checkpoint folder of release 9f661f1."""
 
 import pytest
 
