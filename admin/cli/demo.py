@@ -29,7 +29,8 @@ from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
 _DEVICE, _APPLICATION = "roaming", "application"
 """Client ids of the persistent sessions."""
-_SINK_SECONDS = 600.0
+_START_SECONDS = 600.0
+_NORMAL_RATE, _NORMAL_READINGS = 50, 400  # two cores carry this rate beside the JIT compilers
 
 
 def demo(
@@ -49,8 +50,8 @@ def demo(
     edge publish the hourly temperatures of Seattle and San Francisco at QoS 2. Nine subscribers (an exact filter, `+`
     and `#`, each at QoS 0, 1 and 2) are on the first gateway. Two more have persistent sessions: a DEVICE goes offline,
     moves between the gateways and loses one to `kill -9`; an APPLICATION is stopped and resumes on the edge.
-    It reports the latency of normal operation and the pause after the kill separately. Exit status 1 if a message was
-    lost, late, duplicated or altered.
+    It reports the pause after the kill. Then, with all nodes up and the JVMs warmer, it measures normal latency at 50
+    messages a second. Exit status 1 if a message was lost, late, duplicated or altered.
 
     With `--kafka` or `--kafka-config` it uses an existing cluster, with topics of its own that it deletes at the end.
     """
@@ -65,6 +66,7 @@ def demo(
             Path(tempfile.mkdtemp(prefix="sluicemq-demo-")),
             gateways=2,
             edges=1,
+            default_partitions=1,  # as in `sluicemq up`
             gateway_settings={"SLUICEMQ_APPLICATION_CLIENTS": _APPLICATION},
             kafka=connection,
             topic_prefix=prefix if connection else DEFAULT_PREFIX,
@@ -95,11 +97,11 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     """Replay and print the results; return whether all checks passed."""
     # Imported late, so that --help stays fast.
     from admin.demo.replay import RoamingScript, deliveries_of, replay
-    from admin.demo.report import closing_line, closing_table, pause_line, shown_progress
+    from admin.demo.report import closing_line, closing_table, latency_table, pause_line, shown_progress
     from admin.demo.roaming import Stage
 
     notify("Waiting for the sink, whose start would slow the replay")
-    stack.wait_ready("sink", _SINK_SECONDS)
+    stack.wait_ready("sink", _START_SECONDS)
     gw1, gw2, edge = stack.mqtt
     out.print(
         f"Replaying {len(readings):,} readings, {readings[0].time} to {readings[-1].time}, at {rate} per second:"
@@ -139,6 +141,18 @@ def _run(readings: list[Reading], rate: int, stack: Stack) -> bool:
     with shown_progress(out, len(readings), total) as progress:
         outcome = asyncio.run(replay(readings, rate, edge, gw1, progress, scripts))
     out.print(closing_table(outcome))
+    notify(f"Measuring normal latency at {_NORMAL_RATE} messages a second")
+    stack.wait_ready(gw2.node, _START_SECONDS)
+    from_edge, from_gateway = (
+        asyncio.run(replay(readings[:_NORMAL_READINGS], _NORMAL_RATE, source, gw1)) for source in (edge, gw2)
+    )
+    situations = {
+        f"Normal operation, {_NORMAL_RATE}/s between gateways": from_gateway,
+        f"Normal operation, {_NORMAL_RATE}/s from the edge": from_edge,
+        f"Cold JVMs, {rate}/s from the edge, before the kill": outcome,
+    }
+    out.print(latency_table(situations))
     out.print(pause_line(outcome))
-    out.print(closing_line(outcome), style="green" if outcome.holds else "bold red")
-    return outcome.holds
+    worst = next((one for one in (outcome, from_edge, from_gateway) if not one.holds), outcome)
+    out.print(closing_line(worst), style="green" if worst.holds else "bold red")
+    return worst.holds

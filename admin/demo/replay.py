@@ -12,7 +12,7 @@ from typing import Any
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
-from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
+from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause, nearest_rank
 from admin.stack.gateway import MqttAddress
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
@@ -93,6 +93,10 @@ class Outcome:
     def deliveries(self) -> int:
         """The total across all subscribers."""
         return sum(verdict.delivered for verdict in self.verdicts)
+
+    def latency(self, quantile: float) -> float:
+        """Seconds, over all deliveries before a subscriber went offline or a gateway was killed."""
+        return nearest_rank(sorted(one for verdict in self.verdicts for one in verdict.latencies), quantile)
 
 
 async def replay(

@@ -1,8 +1,8 @@
-"""The demo's progress display and result table."""
+"""The demo's progress display and result tables."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from rich.console import Console
@@ -66,11 +66,7 @@ def closing_table(outcome: Outcome) -> Table:
         Column("order"),
         Column("duplicates", **right),  # type: ignore[arg-type]
         Column("content"),
-        Column("p50 ms", **right),  # type: ignore[arg-type]
-        Column("p99 ms", **right),  # type: ignore[arg-type]
         title="Every delivery, checked",
-        caption="Latency is measured before the kill, and before a client first goes offline."
-        " The JVMs are still warming up then.",
     )
     for verdict in outcome.verdicts:
         table.add_row(*_cells(verdict), style=None if verdict.holds else "bold red")
@@ -85,9 +81,20 @@ def _cells(verdict: SubscriptionResult) -> tuple[str, ...]:
         f"{verdict.late:,} late" if verdict.late else "kept",
         f"{verdict.duplicates:,}",
         f"{verdict.wrong:,} wrong" if verdict.wrong else "intact",
-        f"{1000 * verdict.latency(0.5):,.1f}",
-        f"{1000 * verdict.latency(0.99):,.1f}",
     )
+
+
+def latency_table(outcomes: Mapping[str, Outcome]) -> Table:
+    """One row for each situation, over the deliveries to all its subscribers."""
+    table = Table(
+        Column("situation"),
+        Column("p50 ms", justify="right", no_wrap=True),
+        Column("p99 ms", justify="right", no_wrap=True),
+        title="From publish to delivery",
+    )
+    for situation, outcome in outcomes.items():
+        table.add_row(situation, *(f"{1000 * outcome.latency(quantile):,.1f}" for quantile in (0.5, 0.99)))
+    return table
 
 
 def pause_line(outcome: Outcome) -> str:

@@ -63,9 +63,12 @@ class SubscriptionResult:
 
     def latency(self, quantile: float) -> float:
         """The latency quantile in seconds; NaN if nothing arrived."""
-        if not self.latencies:
-            return math.nan
-        return self.latencies[max(0, math.ceil(quantile * len(self.latencies)) - 1)]
+        return nearest_rank(self.latencies, quantile)
+
+
+def nearest_rank(ascending: Sequence[float], quantile: float) -> float:
+    """A quantile of sorted values; NaN if there are none."""
+    return ascending[max(0, math.ceil(quantile * len(ascending)) - 1)] if ascending else math.nan
 
 
 def judge(
