@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 
 from rich.box import SIMPLE_HEAD
@@ -16,7 +16,7 @@ from admin.cli.cells import plain
 from admin.cluster.nodes import Node, RouterDetails
 from admin.cluster.overview import FAILING, Overview, SinkSummary
 from admin.cluster.routers import RouterInstance
-from admin.formatting import counted, node_kind, size
+from admin.formatting import counted, listed, node_kind, size
 from contracts.state_record import COMBINED, COORDINATOR
 
 _BARS = " ▁▂▃▄▅▆▇█"
@@ -59,13 +59,16 @@ class Page:
         if self._latest is None:
             return Text("")
         overview, nodes, router = self._latest
+        versions = _versions(nodes, overview.routers)
         parts: list[RenderableType] = [
-            _title(overview),
+            _title(overview, versions),
             Text(""),
             self._numbers(overview, router, width),
             _nodes(nodes, width),
             *_spools(nodes),
         ]
+        if len(versions) > 1:  # an upgrade is under way
+            parts += [plain(f"version {version}: {listed(names)}") for version, names in versions.items()]
         parts += [Text.assemble(("! ", _BAD), plain(warning)) for warning in overview.warnings]
         parts += [Text.assemble(("! ", "yellow"), plain(warning)) for warning in overview.security_warnings]
         return Group(*parts)
@@ -112,13 +115,24 @@ def _state(component: Node | RouterDetails | RouterInstance | SinkSummary) -> Te
     return text
 
 
-def _title(overview: Overview) -> Text:
+def _versions(nodes: Sequence[Node], routers: Sequence[RouterInstance]) -> dict[str, list[str]]:
+    """The running nodes and routers by their version."""
+    running = [(one.version, one.node) for one in nodes if one.state in _STYLES]
+    running += [(one.version, one.router_id or "router") for one in routers if one.state in _STYLES]
+    found: dict[str, list[str]] = {}
+    for version, name in sorted(running):
+        if version:
+            found.setdefault(version, []).append(name)
+    return found
+
+
+def _title(overview: Overview, versions: Iterable[str]) -> Text:
     nodes = overview.nodes
     at = datetime.fromtimestamp(overview.at_ms / 1000, UTC)
     running = ", ".join(counted(count, node_kind(role)) for role, count in sorted(nodes.roles.items()))
-    title = Text.assemble(
-        ("SluiceMQ", "bold"), "  ", plain(running or "0 gateways"), f"  {at:%Y-%m-%d %H:%M:%SZ}  "
-    )
+    product = plain(f"SluiceMQ {', '.join(versions)}".rstrip())
+    product.stylize("bold")
+    title = Text.assemble(product, "  ", plain(running or "0 gateways"), f"  {at:%Y-%m-%d %H:%M:%SZ}  ")
     return title + (Text("needs attention", _BAD) if overview.warnings else Text("healthy", "green"))
 
 

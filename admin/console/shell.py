@@ -17,6 +17,7 @@ from admin.console.navigation import MENU
 from admin.console.static_files import static_text
 from admin.console.view import HOME, View, login_address, sentence
 from admin.console.widgets import heading, notice
+from telemetry.version import installed_version
 
 Build = Callable[[View], Awaitable[None]]
 
@@ -71,6 +72,7 @@ def _frame(view: View, path: str, title: str) -> None:
                 "aria-hidden=true"
             )
             ui.label("SluiceMQ")
+            ui.label(installed_version()).classes("version")
         _navigation(view, path)
         _user_menu(view, dark, theme or "auto")
 

@@ -69,6 +69,16 @@ def test_a_healthy_cluster_fits_the_terminal_width(width: int) -> None:
     assert ("300 MiB" in row) is (width >= 80)
 
 
+def test_the_versions_of_running_components_are_shown() -> None:
+    fakes = whole()
+    fakes.states.say(*(replace(one, version="0.2.0") for one in (GATEWAY, fakes.other("gw2"), ROUTER)))
+    assert shown(fakes)[0].startswith("SluiceMQ 0.2.0  2 gateways")
+    assert not [line for line in shown(fakes) if line.startswith("version")]
+    fakes.states.say(replace(fakes.other("gw2"), version="0.1.0"))
+    assert shown(fakes)[0].startswith("SluiceMQ 0.1.0, 0.2.0  ")
+    assert "version 0.1.0: gw2" in shown(fakes)
+
+
 def test_problems_are_highlighted() -> None:
     fakes = whole()
     fakes.states.say(fakes.other("gw3"))

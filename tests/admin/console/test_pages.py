@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from importlib.metadata import version
 
 import pytest
 from playwright.sync_api import expect
@@ -40,6 +41,12 @@ def test_first_run_login_and_logout(visit: Visit, console: Console) -> None:
     expect(page).to_have_url(re.compile("/console/login"))
     page.goto(f"{console.url}/console/users")
     expect(page).to_have_url(re.compile("/console/login"))
+
+
+def test_the_console_names_its_version(visit: Visit, console: Console) -> None:
+    page = visit(UserRole.VIEWER).page
+    page.goto(f"{console.url}/console/")
+    expect(page.locator(".wordmark")).to_contain_text(version("sluicemq"))
 
 
 def test_no_open_redirect(visit: Visit, console: Console) -> None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from rich.console import Console
 
 from admin.demo.replay import Outcome
-from admin.demo.report import closing_line, closing_table, pause_line, shown_progress
+from admin.demo.report import closing_line, closing_table, latency_table, pause_line, shown_progress
 from admin.demo.verdict import SubscriptionResult
 
 GOOD = SubscriptionResult("a/+", 1, 1000, 1000, 0, 0, 0, (0.002, 0.0255))
@@ -26,8 +26,18 @@ def rendered(*verdicts: SubscriptionResult, acknowledged: int = 1000) -> str:
 
 def test_report_of_a_successful_run() -> None:
     text = rendered(GOOD)
-    assert "1,000 of 1,000 │ kept  │          0 │ intact  │    2.0 │   25.5" in text
+    assert "1,000 of 1,000 │ kept  │          0 │ intact  │" in text
     assert "All checks passed: 1,000 messages published and acknowledged, 1,000 deliveries in 5 s" in text
+
+
+def test_each_situation_has_the_latency_of_all_its_subscribers() -> None:
+    console, slow = Console(file=io.StringIO(), width=120), replace(GOOD, latencies=(0.003, 0.004, 1.5))
+    console.print(
+        latency_table({"calm": Outcome([GOOD], 2, 2, 1.0), "busy": Outcome([GOOD, slow], 2, 2, 1.0)})
+    )
+    text = " ".join(console.file.getvalue().split())
+    assert "calm │ 2.0 │ 25.5" in text
+    assert "busy │ 4.0 │ 1,500.0" in text
 
 
 def test_the_pauses_after_a_kill_have_their_own_line() -> None:
