@@ -44,14 +44,14 @@ from kafkaio.topics import configured_overrides
 from sluicemq.formats.archive import ArchiveFormat
 from sluicemq.formats.message_topics import DEFAULT_PREFIX, LARGEST_PACKET_BYTES, MAX_PACKET_BYTES
 
-_READY_MARKS = {
+_READY_MILESTONES = {
     "kafka": kafka.STARTED,
     "valkey": valkey.STARTED,
     "sink": sink.STARTED,
     "admin": administration.STARTED,
     "spark-master": spark_cluster.MASTER_STARTED,
 }
-_READY_MARK_OF_GATEWAY = gateway.ROUTED
+_READY_MILESTONE_OF_GATEWAY = gateway.ROUTED
 _ROLE_POLL_SECONDS = 0.25
 
 
@@ -210,7 +210,7 @@ class Stack:
         Raises:
             PartError: The wait timed out.
         """
-        self.supervisor.wait_for_restart(part, restarts, _ready_mark(part), seconds)
+        self.supervisor.wait_for_restart(part, restarts, _ready_milestone(part), seconds)
 
     def wait_ready(self, part: str, seconds: float = 120.0) -> None:
         """Wait until a component's current process is ready.
@@ -218,17 +218,17 @@ class Stack:
         Raises:
             PartError: The wait timed out, or the component keeps crashing.
         """
-        self.supervisor.wait_for(part, _ready_mark(part), seconds)
+        self.supervisor.wait_for(part, _ready_milestone(part), seconds)
 
 
-def _ready_mark(part: str) -> str:
+def _ready_milestone(part: str) -> str:
     if part.startswith("spark-worker"):
         return spark_cluster.WORKER_STARTED
     if part.startswith("router"):
         return router.STARTED
     if part.startswith("coordinator"):
         return gateway.COORDINATING
-    return _READY_MARKS.get(part, _READY_MARK_OF_GATEWAY)
+    return _READY_MILESTONES.get(part, _READY_MILESTONE_OF_GATEWAY)
 
 
 @contextmanager

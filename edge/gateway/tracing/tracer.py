@@ -154,7 +154,7 @@ class Tracer:
 
     # Deliveries to persistent sessions
 
-    def kept(self, record: KafkaMessage, client_id: str) -> None:
+    def queued(self, record: KafkaMessage, client_id: str) -> None:
         """A valid record was read from an APPLICATION's topic."""
         routed = _Routed.of_record(record)
         if about := self._about_delivery(routed, client_id):

@@ -171,7 +171,7 @@ class ApplicationFeed:
         repeats = self.reading.repeated
         if self.reading.take(offset, route) is RecordKind.NEW:
             if tracer is not None:
-                tracer.kept(record, self.client_id)
+                tracer.queued(record, self.client_id)
             value = record.value() or b""
             message = Message(
                 offset,

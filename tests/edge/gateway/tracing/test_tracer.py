@@ -149,7 +149,7 @@ async def test_unselected_messages_are_not_traced() -> None:
 def test_a_persistent_clients_message() -> None:
     trace = Trace(TraceSwitch("t", "c1", None, 1), TraceSwitch("u", None, "a", 1))
     record = Routed(Sent((1, 5), "a"), "a")
-    trace.tracer.kept(cast(Message, record), "c1")
+    trace.tracer.queued(cast(Message, record), "c1")
     connection = cast(Connection, SimpleNamespace(client_id="c1"))
     message = KeptMessage(40, "c1", 1, 5, "a", "a", b"", record.all_headers)
     trace.tracer.sent(connection, message, DeliveryOutcome.SENT, False)
