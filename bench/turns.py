@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bench.load.process import Measured
-from bench.load.recording import LogPosition, between
+from bench.load.recording import Snapshot, between
 from bench.observers import Observer
 
 SETTLE = 1.0
@@ -85,7 +85,7 @@ class Look:
         return float(sum(used)) / float(self.seen["seconds"])
 
 
-def looks(begun_at: Sequence[float], samples: Sequence[LogPosition]) -> list[Look]:
+def looks(begun_at: Sequence[float], samples: Sequence[Snapshot]) -> list[Look]:
     """The observed turns that the recording covers completely; raises `RuntimeError` if there are none."""
     first, last = samples[0][0], samples[-1][0]
     turns = [

@@ -1,6 +1,7 @@
 """Converts dataclasses to and from JSON objects, checking each field's type.
 
-Missing fields take their default. Unknown fields are ignored, for forward compatibility.
+Missing fields take their default. Unknown fields are ignored, for forward compatibility. msgspec reads;
+the standard library writes, because msgspec spells some floats differently from the stored records.
 """
 
 from __future__ import annotations

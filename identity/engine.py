@@ -51,7 +51,11 @@ def create(url: str) -> Engine:
 
 def is_missing_file(url: str) -> bool:
     """Whether the URL names an SQLite file that does not exist, and that `create` would make."""
-    return url.lower().startswith("sqlite:") and not Path(sql_engine.parse_url(url).database or "").is_file()
+    try:
+        parsed = sql_engine.parse_url(url)
+    except (exc.ArgumentError, ValueError):
+        return False  # `create` says what is wrong with it
+    return parsed.get_backend_name() == "sqlite" and not Path(parsed.database or "").is_file()
 
 
 def shown(url: str) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from bench.load.process import Measured
 from bench.processes import CpuMeter
 
-LogPosition = tuple[float, int, dict[str, float]]
+Snapshot = tuple[float, int, dict[str, float]]
 """A sample: monotonic time, messages since the load started, and CPU seconds since the recording started."""
 
 _SECONDS_BETWEEN = 0.1
@@ -28,7 +28,7 @@ class Recording:
         """
         self._count = count
         self._meter = CpuMeter({**watch, "generator": os.getpid()})
-        self.samples: list[LogPosition] = []
+        self.samples: list[Snapshot] = []
         self.note()
 
     def note(self) -> None:
@@ -52,7 +52,7 @@ class Recording:
         return between(self.samples, self.samples[0][0], self.samples[-1][0])
 
 
-def between(samples: Sequence[LogPosition], since: float, until: float) -> Measured:
+def between(samples: Sequence[Snapshot], since: float, until: float) -> Measured:
     """The totals between two times, interpolated between samples.
 
     Raises:
@@ -69,7 +69,7 @@ def between(samples: Sequence[LogPosition], since: float, until: float) -> Measu
     }
 
 
-def _at(samples: Sequence[LogPosition], at: float) -> tuple[float, dict[str, float]]:
+def _at(samples: Sequence[Snapshot], at: float) -> tuple[float, dict[str, float]]:
     after = next(place for place, sample in enumerate(samples) if sample[0] >= at)
     time_after, messages, cpu = samples[after]
     if not after:

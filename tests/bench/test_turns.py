@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from bench import turns
-from bench.load.recording import LogPosition
+from bench.load.recording import Snapshot
 from bench.turns import COUNTED, FIRST_AFTER, SETTLE, Look, Turns, looks
 
 
@@ -56,9 +56,9 @@ def test_the_observer_runs_every_second_turn(monkeypatch: pytest.MonkeyPatch) ->
     assert clock.now - 100.0 <= schedule.seconds
 
 
-def samples(rates: list[tuple[float, float]]) -> list[LogPosition]:
+def samples(rates: list[tuple[float, float]]) -> list[Snapshot]:
     """A recording from 0 on, of turns with so many messages a second and CPU for each."""
-    found: list[LogPosition] = [(0.0, 0, {"gw1": 0.0, "browser 1": 0.0, "browser 2": 0.0})]
+    found: list[Snapshot] = [(0.0, 0, {"gw1": 0.0, "browser 1": 0.0, "browser 2": 0.0})]
     for rate, cpu in rates:
         at, messages, used = found[-1]
         turn = SETTLE + COUNTED

@@ -29,7 +29,7 @@ class FakeCluster:
             "target_watch.RouteLog",
             "target_watch.Metadata",
         ):
-            monkeypatch.setattr(f"routing.{name}", lambda *_: self)
+            monkeypatch.setattr(f"routing.supervision.{name}", lambda *_: self)
         monkeypatch.setattr("routing.supervision.planning.survey_table", self.survey)
         monkeypatch.setattr("routing.supervision.planning.REFRESH_SECONDS", 0)
         monkeypatch.setattr("routing.supervision.target_watch.GRACE_SECONDS", 0)

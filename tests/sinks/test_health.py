@@ -27,7 +27,7 @@ TOPICS = KafkaTopics()
 
 @pytest.fixture
 def cluster(monkeypatch):
-    monkeypatch.setattr(status_reporter, "INTERVAL_SECONDS", 0.5)
+    monkeypatch.setattr("kafkaio.state_reporter.INTERVAL_SECONDS", 0.5)
     with closing(MockCluster()) as cluster:
         cluster.create(TOPICS.states)
         cluster.create(TOPICS.persisted)

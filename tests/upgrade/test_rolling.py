@@ -34,10 +34,20 @@ pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
 SECONDS = 180
 
 
+class Paho(paho.Client):
+    """After a failed reconnect, Paho 2.1 forgets a PUBREC, and sends that message again under a released packet id."""
+
+    def _messages_reconnect_reset_out(self):
+        for message in list(self._out_messages.values()):
+            if message.state == paho.mqtt_ms_resend_pubrel:
+                message.state = paho.mqtt_ms_wait_for_pubcomp
+        super()._messages_reconnect_reset_out()
+
+
 @contextmanager
 def persistent_client(address, client_id):
     """Paho, which reconnects and resends by itself."""
-    client = paho.Client(paho.CallbackAPIVersion.VERSION2, client_id, clean_session=False)
+    client = Paho(paho.CallbackAPIVersion.VERSION2, client_id, clean_session=False)
     client.reconnect_delay_set(1, 1)
     client.connect(address.host, address.port)
     client.loop_start()

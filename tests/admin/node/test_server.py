@@ -17,7 +17,7 @@ from kafkaio.groups import stalls
 from kafkaio.offsets import Offsets
 from kafkaio.ranges import RangeReader
 from sluicemq.kafka.errors import KafkaNotReadyError
-from telemetry.node import status_reporter as component_health
+from telemetry.node import status_reporter
 from telemetry.node.observed import Observed
 from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
@@ -75,7 +75,7 @@ async def test_a_stalled_dispatcher_shows_in_the_probe_and_the_state_record(clus
 
     monkeypatch.setattr(Dispatcher, "load", load)
     monkeypatch.setattr(stalls, "STALLED_SECONDS", 0.0)
-    monkeypatch.setattr(component_health, "_LASTING_MS", 0)
+    monkeypatch.setattr(status_reporter, "_LASTING_MS", 0)
     gateway, _ = await start("gw1", state_interval=0.2, persistence_store=None)
     observed = Observed("gw1", "combined", None)
     observed.watch(gateway.edge.indicators)

@@ -1,10 +1,12 @@
-"""The wheel has all of the packages, and works as executors use it: as a file on Python's path."""
+"""The wheel has all of the packages but `bench`, and works as executors use it: as a file on Python's path."""
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+import sysconfig
 import zipfile
 from pathlib import Path
 
@@ -23,10 +25,21 @@ def test_wheel_contents(wheel: Path) -> None:
         path.relative_to(SOURCE).as_posix()
         for package in packages()
         for path in (SOURCE / package).rglob("*")
-        if path.is_file() and path.suffix != ".pyc" and not path.is_relative_to(SOURCE / "bench" / "results")
+        if path.is_file() and path.suffix != ".pyc" and package != "bench"
     }
     packed = {name for name in zipfile.ZipFile(wheel).namelist() if not name.startswith("sluicemq-")}
-    assert packed == there
+    assert {name for name in packed if not name.startswith("bench/")} == there
+    assert "bench/__main__.py" not in packed
+
+
+def test_the_notebooks_find_their_part_of_bench(wheel: Path, tmp_path: Path) -> None:
+    """Without the editable installation's finder, which would supply what the wheel lacks."""
+    notebooks = "".join(path.read_text("utf-8") for path in (SOURCE / "notebooks").glob("*.py"))
+    imports = re.findall(r"^from bench\S* import .*", notebooks, re.MULTILINE)
+    assert imports
+    path = os.pathsep.join([str(wheel), sysconfig.get_path("purelib")])
+    command = [sys.executable, "-S", "-c", "\n".join(imports)]
+    subprocess.run(command, env={**os.environ, "PYTHONPATH": path}, cwd=tmp_path, check=True)
 
 
 def test_a_new_wheel_replaces_the_old_one(wheel: Path, tmp_path: Path) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from bench.load.recording import LogPosition, Recording, between
+from bench.load.recording import Recording, Snapshot, between
 
-MOMENTS: list[LogPosition] = [
+SNAPSHOTS: list[Snapshot] = [
     (10.0, 100, {"gw": 0.0, "generator": 0.0}),
     (11.0, 300, {"gw": 0.5, "generator": 0.1}),
     (13.0, 400, {"gw": 0.7, "generator": 0.5}),
@@ -14,10 +14,10 @@ MOMENTS: list[LogPosition] = [
 
 
 def test_intervals_are_interpolated_between_samples() -> None:
-    assert between(MOMENTS, 10.0, 13.0) == {
+    assert between(SNAPSHOTS, 10.0, 13.0) == {
         "messages": 300, "seconds": 3.0, "cpu": {"gw": 0.7, "generator": 0.5},
     }  # fmt: skip
-    found = between(MOMENTS, 10.5, 12.0)
+    found = between(SNAPSHOTS, 10.5, 12.0)
     assert found["messages"] == pytest.approx(350 - 200)
     assert found["cpu"] == pytest.approx({"gw": 0.6 - 0.25, "generator": 0.3 - 0.05})
 
@@ -25,7 +25,7 @@ def test_intervals_are_interpolated_between_samples() -> None:
 @pytest.mark.parametrize(("since", "until"), [(9.0, 12.0), (12.0, 13.1), (12.0, 11.0), (11.0, 11.0)])
 def test_an_interval_outside_the_recording_is_rejected(since: float, until: float) -> None:
     with pytest.raises(ValueError, match="not recorded"):
-        between(MOMENTS, since, until)
+        between(SNAPSHOTS, since, until)
 
 
 async def test_recording_starts_at_construction() -> None:

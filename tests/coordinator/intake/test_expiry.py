@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from contracts.link.leases import EdgeRecord
-from coordinator.intake import service as expiry
+from coordinator.intake import service
 from coordinator.intake.sources import Uplink
 from kafkaio import KafkaError, KafkaException
 
@@ -14,7 +14,7 @@ from kafkaio import KafkaError, KafkaException
 @pytest.mark.parametrize(("outage", "backlog", "expected"), [(0, 0, 62), (58, 0, 102), (0, 130, 182)])
 def test_only_the_edges_own_silence_counts(monkeypatch, outage, backlog, expected):
     now = 0
-    monkeypatch.setattr(expiry, "time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(service, "time", SimpleNamespace(monotonic=lambda: now))
     uplink = Uplink("uplink", "edge", EdgeRecord("boot", 60_000), "gw", None)
     uplink.heard_at = uplink.checked_at = 0
 
@@ -23,7 +23,7 @@ def test_only_the_edges_own_silence_counts(monkeypatch, outage, backlog, expecte
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         return dict.fromkeys(partitions, int(now < backlog))
 
-    while not expiry.expired(
+    while not service.expired(
         [uplink], SimpleNamespace(ends_of=ends_of), Mock(problem=lambda _: None, names={"uplink"})
     ):
         now += 1
@@ -38,6 +38,6 @@ def test_one_query_serves_all_silent_edges_and_an_unavailable_uplink_spares_only
     cache = Mock(problem=lambda topic: KafkaError(problems[topic]) if topic in problems else None)
     cache.names = {uplink.topic for uplink in uplinks} - {"uplink1"}
     offsets = Mock(**{"ends_of.side_effect": lambda partitions: dict.fromkeys(partitions, 0)})
-    assert expiry.expired(uplinks, offsets, cache) == set(uplinks[1:])
+    assert service.expired(uplinks, offsets, cache) == set(uplinks[1:])
     [query] = offsets.ends_of.call_args_list
     assert len(query.args[0]) == 298

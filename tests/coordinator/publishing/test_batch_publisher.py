@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import Message, Producer
 
 from contracts import delayed_record, publish_record, retained_record, session_event
+from contracts.kafka_topics import KafkaTopics
 from contracts.link.port import InboundMessage
 from contracts.link.publishing import DELAYED_QUOTA_EXCEEDED
 from contracts.ordering import DEFAULT_RULES, TopicPartitioner
@@ -164,7 +165,7 @@ def test_prepare_rejects_and_postpones_without_side_effects(cluster):
 
 
 def test_a_spooled_delay_has_begun_and_passes_the_quota():
-    publisher = batch_publisher(SimpleNamespace(kafka="", topics=None), delayed_max=1)
+    publisher = batch_publisher(SimpleNamespace(kafka="", topics=KafkaTopics()), delayed_max=1)
     spooled = SpooledMessage("$delayed/9/t", b"", 1, False, [("published-at", b"1000")])
     found = [one.slot.due_header for one in publisher.prepare([spooled, spooled])]
     assert found == [delayed_record.due_header(10_000)] * 2

@@ -67,9 +67,9 @@ async def publish_and_move(name, relay, client, elsewhere):
 
 
 async def drop_and_move(name, relay, client, elsewhere):
-    relay.marker = HELD
+    relay.marker = b"will_left"
     client.drop()
-    await eventually(relay.holds.is_set, "the will's produce request")
+    await eventually(relay.holds.is_set, "the event that triggers the will")
     moved = await within(join(elsewhere, name))
     await within(moved.publish(name, b"newer", 1, retain=True))
     relay.resume()
