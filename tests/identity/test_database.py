@@ -16,7 +16,7 @@ from alembic.migration import MigrationContext
 from sqlalchemy import create_engine
 
 from identity.database import Database, Group, open_database
-from identity.engine import shown
+from identity.engine import is_missing_file, shown
 from identity.errors import DatabaseUnavailableError, DatabaseUrlError
 from identity.models import Model
 from stores import open_store
@@ -212,3 +212,11 @@ def test_errors_omit_the_sql_statement(database: Database, tmp_path: Path) -> No
     with pytest.raises(DatabaseUnavailableError, match="no such table: identity_revision") as caught:
         database.revisions()
     assert "SELECT" not in str(caught.value)
+
+
+def test_only_a_valid_sqlite_url_names_a_missing_file(tmp_path):
+    (tmp_path / "there.db").touch()
+    assert is_missing_file(f"sqlite:///{tmp_path}/absent.db")
+    assert not is_missing_file(f"sqlite:///{tmp_path}/there.db?timeout=1")
+    assert not is_missing_file("postgresql://host/absent")
+    assert not is_missing_file("sqlite:absent.db")
