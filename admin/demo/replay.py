@@ -12,8 +12,9 @@ from typing import Any
 from admin.demo.client import Client, ConnectionLostError
 from admin.demo.readings import TOPICS, Reading
 from admin.demo.roaming import PublishCounter, RoamingClient, Stage
-from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause, nearest_rank
+from admin.demo.verdict import Arrival, Sent, SubscriptionResult, judge, longest_pause
 from admin.stack.gateway import MqttAddress
+from contracts.state_record import percentile
 from edge.mqtt.packets import Connect, Publish, Subscription
 from edge.mqtt.protocol import ProtocolVersion
 from sluicemq.formats.topics import matches
@@ -96,7 +97,8 @@ class Outcome:
 
     def latency(self, quantile: float) -> float:
         """Seconds, over all deliveries before a subscriber went offline or a gateway was killed."""
-        return nearest_rank(sorted(one for verdict in self.verdicts for one in verdict.latencies), quantile)
+        ascending = tuple(sorted(one for verdict in self.verdicts for one in verdict.latencies))
+        return percentile(ascending, quantile) if ascending else math.nan
 
 
 async def replay(

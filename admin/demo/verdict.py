@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from contracts.state_record import percentile
 from sluicemq.formats.topics import matches
 
 
@@ -63,12 +64,7 @@ class SubscriptionResult:
 
     def latency(self, quantile: float) -> float:
         """The latency quantile in seconds; NaN if nothing arrived."""
-        return nearest_rank(self.latencies, quantile)
-
-
-def nearest_rank(ascending: Sequence[float], quantile: float) -> float:
-    """A quantile of sorted values; NaN if there are none."""
-    return ascending[max(0, math.ceil(quantile * len(ascending)) - 1)] if ascending else math.nan
+        return percentile(tuple(self.latencies), quantile) if self.latencies else math.nan
 
 
 def judge(
