@@ -142,8 +142,11 @@ async def test_scram(secured: Secured, unique: Callable[[str], str]) -> None:
 
 async def _first_byte(port: int | None, context: ssl.SSLContext) -> bytes:
     """The gateway's first byte. With TLS 1.3, a client learns of a failed handshake only when it reads."""
-    reader, _ = await asyncio.open_connection("127.0.0.1", port, ssl=context)
-    return await reader.readexactly(1)
+    reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
+    try:
+        return await reader.readexactly(1)
+    finally:
+        writer.transport.abort()
 
 
 async def test_clients_without_certificate_or_credentials_are_rejected(secured: Secured) -> None:

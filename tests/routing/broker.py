@@ -15,7 +15,7 @@ from contracts import probe_record, publish_record, subscription_record
 from contracts.kafka_topics import KafkaTopic, KafkaTopics, subscription_partition
 from contracts.publish_record import PublishRecord, RouteHit
 from contracts.subscription_record import SubscriptionRecord
-from tests.new_topics import await_leaders
+from tests.new_topics import TIMEOUT, await_leaders
 
 Header = tuple[str, bytes | None]
 
@@ -45,6 +45,8 @@ class Broker:
                 "bootstrap.servers": self.bootstrap,
                 "partitioner": "murmur2_random",
                 "linger.ms": 1,
+                # Batches then grow on a busy machine. A request for each record would leave Kafka minutes behind.
+                "max.in.flight": 1,
                 "log_level": 2,
             }
         )
@@ -106,7 +108,7 @@ class Broker:
         self.producer.poll(0)
 
     def flush(self) -> None:
-        assert self.producer.flush(30) == 0
+        assert self.producer.flush(TIMEOUT) == 0
         assert not self.failed
 
     def _delivered(self, error: KafkaError | None, _: Message) -> None:
