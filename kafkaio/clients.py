@@ -32,6 +32,11 @@ READER_SETTINGS: dict[str, str | int | float | bool] = {
     "fetch.error.backoff.ms": 100,
 }
 """Overrides for a consumer with manually assigned partitions."""
+MAX_IN_FLIGHT = 32
+"""A best-effort producer's unanswered requests to a broker, which serves them one by one.
+
+Further records gather in batches. With librdkafka's default of a million, a busy broker falls ever further behind.
+"""
 
 _PRODUCER = {
     "acks": "all",
@@ -72,7 +77,11 @@ def new_best_effort_producer(kafka: Kafka, overrides: Config | None = None) -> P
     """A producer that gives a record up after the request timeout, and may repeat or reorder records."""
     connection = resolve(kafka)
     # A recreated topic can be fatal to an idempotent producer.
-    settings = {"enable.idempotence": False, "message.timeout.ms": connection.timeout_ms}
+    settings = {
+        "enable.idempotence": False,
+        "message.timeout.ms": connection.timeout_ms,
+        "max.in.flight": MAX_IN_FLIGHT,
+    }
     return new_producer(connection, settings | dict(overrides or {}))
 
 

@@ -13,7 +13,7 @@ import pytest
 from bench.relay import KafkaRelay
 from contracts.kafka_topics import KafkaTopic
 from kafkaio import KafkaError, KafkaException, TopicPartition, shared_clients
-from kafkaio.clients import new_consumer, new_transactional_producer
+from kafkaio.clients import MAX_IN_FLIGHT, new_best_effort_producer, new_consumer, new_transactional_producer
 from kafkaio.offsets import Offsets
 from kafkaio.preflight import check_access
 from kafkaio.ranges import RangeReader
@@ -23,7 +23,7 @@ from sluicemq.kafka.timeouts import round_trip
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.new_topics import await_leaders
 
-ADD_OFFSETS_TO_TXN = 25
+PRODUCE, ADD_OFFSETS_TO_TXN = 0, 25
 
 
 @pytest.fixture
@@ -96,6 +96,21 @@ def test_a_client_pauses_between_connections_that_a_broker_closes():
             for _ in range(6):
                 server.accept()[0].close()
             assert time.monotonic() - began_at > 1.0  # a lower bound, which a slow machine also meets
+
+
+def test_best_effort_records_gather_in_batches_while_kafka_is_busy(brokers):
+    """A broker serves one request of a connection at a time, so a request for each record would pile up."""
+    count = 10 * MAX_IN_FLIGHT
+    with KafkaRelay(brokers.bootstrap.split(",")[0]) as relay:
+        producer = new_best_effort_producer(relay.bootstrap, {"message.timeout.ms": 0})
+        producer.produce("t", b"connects", partition=0)
+        assert not producer.flush(60)
+        with relay.stalled():
+            for _ in range(count):
+                producer.produce("t", b"", partition=0)
+                producer.flush(0.002)
+        assert not producer.flush(60)
+    assert 1 < relay.requests[PRODUCE] < count / 2
 
 
 def test_a_transaction_that_follows_another_closely_is_retried_at_once(brokers):
