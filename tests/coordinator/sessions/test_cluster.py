@@ -16,6 +16,7 @@ from confluent_kafka import Consumer, Message, TopicPartition
 from admin.demo.client import Client, ConnectionLostError
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
+from bench.relay import KafkaRelay
 from contracts.publish_record import QOS_HEADERS, RETAIN_HEADERS, property_headers
 from contracts.session_event import ConnectRequested, SessionEvent, WillBegun
 from contracts.will_record import Will as WillRecord
@@ -29,6 +30,7 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
+from sluicemq.kafka.timeouts import round_trip
 from tests.live.peers import eventually
 
 if TYPE_CHECKING:
@@ -369,6 +371,22 @@ async def test_the_last_gateways_publish_their_wills_before_they_stop(
         )
     )
     await asyncio.gather(*(gateway.stop() for gateway, _ in started))
+    await asyncio.gather(*(client.ended for client in clients))
+    assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
+
+
+@pytest.mark.long
+async def test_the_last_gateway_publishes_its_wills_on_a_slow_kafka(start, cluster, unique):
+    topic, watch = unique("slow"), Watch(cluster)
+    names = [f"{topic}-{number}" for number in range(1_200)]
+    with KafkaRelay(cluster.kafka) as relay:
+        gateway, address = await start("gw1", kafka=relay.bootstrap)
+        clients = await asyncio.gather(
+            *(join(address, name, will=Will(topic, name.encode(), 1)) for name in names)
+        )
+        relay.round_trip = 2.0
+        await eventually(lambda: round_trip(gateway.config.connection).is_slow, "a slow Kafka")
+        await gateway.stop()
     await asyncio.gather(*(client.ended for client in clients))
     assert sorted(watch.values(topic)) == sorted(name.encode() for name in names)
 
