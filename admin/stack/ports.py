@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import os
 import random
 import socket
@@ -15,13 +16,15 @@ LOOPBACK = "127.0.0.1"
 
 # Below the ephemeral range, so that an outgoing connection cannot take a port before its server binds it.
 _POOL = range(20_000, 32_000)
+# Shuffled, so that processes rarely choose the same port. Shared, because a stack chooses all ports before it listens.
+_candidates = itertools.cycle(random.sample(_POOL, len(_POOL)))  # nosec B311
 
 
 def free_ports(count: int) -> list[int]:
-    """Return `count` distinct free TCP ports on the loopback address."""
+    """Return `count` free TCP ports on the loopback address. None is returned again until all have been tried."""
     held: list[socket.socket] = []
     try:
-        for port in random.sample(_POOL, len(_POOL)):  # random order makes collisions rare  # nosec B311
+        for port in itertools.islice(_candidates, len(_POOL)):
             with contextlib.suppress(OSError):
                 held.append(socket.create_server((LOOPBACK, port)))
             if len(held) == count:

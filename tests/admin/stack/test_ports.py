@@ -17,6 +17,12 @@ def test_free_ports_differ_and_can_be_listened_on() -> None:
         require_free(LOOPBACK, port)
 
 
+def test_separate_calls_do_not_repeat_a_port():
+    """A stack chooses all its ports before any component listens."""
+    ports = [free_ports(1)[0] for _ in range(1_000)]
+    assert len(set(ports)) == len(ports)
+
+
 def test_port_in_use() -> None:
     with socket.create_server((LOOPBACK, 0)) as server:
         port = server.getsockname()[1]
