@@ -27,6 +27,7 @@ STABLE_SECONDS = 30.0
 """Uptime after which the backoff resets."""
 MAX_FALSE_STARTS = 3
 """`wait_for` fails if a component exits this many times before printing the milestone."""
+_JAVA_CAUSE = "Caused by: "
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,8 @@ class Supervised:
         self.reached: dict[str, str] = {}
         self.restarts = 0
         self.last_line = ""
+        self.last_cause = ""
+        """A failing JVM prints its stack trace and its shutdown after the cause."""
         self.stopping = threading.Event()
         self.thread: threading.Thread | None = None
 
@@ -129,7 +132,8 @@ class Supervisor:
             if failed
             else f"was not ready within {seconds:.0f} s"
         )
-        last = f" (last output: {supervised.last_line[:300]})" if supervised.last_line else ""
+        cause = f"last exception: {supervised.last_cause[:300]}; " if supervised.last_cause else ""
+        last = f" ({cause}last output: {supervised.last_line[:300]})" if supervised.last_line else ""
         raise PartError(f"Component {name} {what}{last}: see {self._log(supervised)}.")
 
     def wait_for_restart(self, name: str, restarts: int, milestone: str, seconds: float) -> None:
@@ -221,6 +225,8 @@ class Supervisor:
         with self._changed:
             if line.strip():
                 supervised.last_line = line.strip()
+            if line.startswith(_JAVA_CAUSE):
+                supervised.last_cause = line.removeprefix(_JAVA_CAUSE).strip()
             line = re.sub(f"^(?:{supervised.part.stamp})", "", line)
             for milestone in supervised.part.milestones:
                 if line == milestone or line.startswith(f"{milestone} "):

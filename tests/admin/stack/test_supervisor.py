@@ -70,6 +70,13 @@ def test_a_component_that_cannot_start_is_reported(supervisor: Supervisor) -> No
         supervisor.wait_for("a", "READY", 60)
 
 
+def test_a_jvms_exception_is_reported_although_more_output_follows(supervisor):
+    output = ["Caused by: KafkaException", "Caused by: BindException: in use", "\tat Net.bind", "WARN closed"]
+    supervisor.start(Part("a", program(*(f"print({line!r})" for line in output)), milestones=("READY",)))
+    with pytest.raises(PartError, match="last exception: BindException: in use; last output: "):
+        supervisor.wait_for("a", "READY", 60)
+
+
 def test_a_startup_timeout_is_reported(supervisor: Supervisor) -> None:
     supervisor.start(Part("a", program(WAIT), milestones=("READY",)))
     with pytest.raises(PartError, match="not ready within 0 s"):
