@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
 import time
 from pathlib import Path
@@ -74,9 +75,12 @@ def bench(
                 result = measure(environment)
             except (AdminError, LoadError, OSError, RuntimeError) as error:
                 # Keep the other benchmarks' results.
-                console.print(f"[red]{name} failed:[/red] {error}", highlight=False)
+                kept = out / "failed" / name
+                cause = str(error).replace(str(environment.folder), str(kept))
+                console.print(f"[red]{name} failed:[/red] {cause}", highlight=False)
                 failed.append(name)
                 environment.stop_stack()
+                _copy_logs(environment.folder, kept)
                 continue
             result.seconds = time.monotonic() - began_at
             results.append(result)
@@ -86,6 +90,14 @@ def bench(
         console.print(f"wrote {file}", highlight=False)
     if failed:
         raise typer.Exit(1)
+
+
+def _copy_logs(folder: Path, target: Path) -> None:
+    """The run's folder is deleted at its end."""
+    for log in folder.rglob("[a-z]*.log"):  # Kafka's segments have numbers for names
+        copy = target / log.relative_to(folder)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(log, copy)
 
 
 def main() -> None:
