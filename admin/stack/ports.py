@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import itertools
 import os
@@ -21,18 +20,17 @@ _candidates = itertools.cycle(random.sample(_POOL, len(_POOL)))  # nosec B311
 
 
 def free_ports(count: int) -> list[int]:
-    """Return `count` free TCP ports on the loopback address. None is returned again until all have been tried."""
-    held: list[socket.socket] = []
+    """Return `count` free TCP ports on the loopback address. No port repeats until the whole pool is used."""
+    one_round = itertools.islice(_candidates, len(_POOL))
+    return list(itertools.islice(filter(_is_free, one_round), count))
+
+
+def _is_free(port: int) -> bool:
     try:
-        for port in itertools.islice(_candidates, len(_POOL)):
-            with contextlib.suppress(OSError):
-                held.append(socket.create_server((LOOPBACK, port)))
-            if len(held) == count:
-                break
-        return [int(one.getsockname()[1]) for one in held]
-    finally:
-        for one in held:
-            one.close()
+        socket.create_server((LOOPBACK, port)).close()
+    except OSError:
+        return False
+    return True
 
 
 def require_free(host: str, port: int) -> None:
