@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import UserDict
+from functools import cache
 from importlib import import_module
 from typing import Any
 
@@ -51,11 +52,10 @@ class Commands(TyperGroup):
 
 class _LazyCommands(UserDict[str, Any]):
     def __getitem__(self, name: str) -> Any:
-        if self.data[name] is None:
-            self.data[name] = _load(name)
-        return self.data[name]
+        return _load(name)
 
 
+@cache
 def _load(name: str) -> Any:
     module_name, _, attribute = _COMMANDS[name].partition(":")
     module = import_module(f"admin.cli.{module_name}")

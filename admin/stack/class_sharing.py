@@ -27,8 +27,14 @@ def archive(part: str, class_path: Sequence[Path]) -> Path:
 
 def use_archive(part: str, class_path: Sequence[Path]) -> tuple[str, ...]:
     """Return the JVM options to use or write a component's archive; empty if there is none."""
+    if os.environ.get(MAKING_VARIABLE) != part:
+        return read_archive(part, class_path)
+    wanted = archive(part, class_path)
+    wanted.parent.mkdir(parents=True, exist_ok=True)
+    return (f"-XX:ArchiveClassesAtExit={wanted}", *_QUIET)
+
+
+def read_archive(part: str, class_path: Sequence[Path]) -> tuple[str, ...]:
+    """Like `use_archive`, but never write it."""
     found = archive(part, class_path)
-    if os.environ.get(MAKING_VARIABLE) == part:
-        found.parent.mkdir(parents=True, exist_ok=True)
-        return (f"-XX:ArchiveClassesAtExit={found}", *_QUIET)
     return (f"-XX:SharedArchiveFile={found}", *_UNRELOCATED, *_QUIET) if found.exists() else ()

@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 from admin.errors import AdminError, exit_status_of
@@ -47,6 +48,7 @@ def find_java() -> str:
     return java
 
 
+@cache  # Each check starts a JVM, and a stack asks a dozen times.
 def java_version(java: str) -> int:
     """Return the major version of a `java` program; 8 for the old form `1.8`.
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from admin.errors import PartError
-from admin.stack.class_sharing import use_archive
+from admin.stack.class_sharing import read_archive, use_archive
 from admin.stack.jars import broker_jars
 from admin.stack.java import LEAN_MEMORY, find_java
 from admin.stack.ports import LOOPBACK, free_ports
@@ -147,7 +147,9 @@ def broker_command(properties: Path, heap_mib: int, *java_options: str) -> list[
 
 def storage_command(properties: Path) -> list[str]:
     """The command that formats a broker's storage; append `--cluster-id`."""
-    java = _java("-Xmx128m", "-XX:TieredStopAtLevel=1")
+    java = _java(
+        "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *read_archive("kafka", broker_jars())
+    )
     return [*java, "kafka.tools.StorageTool", "format", "--config", str(properties)]
 
 

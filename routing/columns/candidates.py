@@ -59,7 +59,7 @@ def candidates_of_shapes(topic: Column, levels: Column, shapes: Sequence[Shape])
         *(
             F.struct(
                 F.lit(shape.depth).alias("depth"),
-                F.array(*map(F.lit, shape.plus)).cast("array<int>").alias("plus"),
+                F.expr(f"array({', '.join(map(str, shape.plus))})").cast("array<int>").alias("plus"),
                 F.lit(shape.tail).alias("tail"),
                 F.lit(shape.leading_wildcard).alias("leading"),
             )

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import operator
-from functools import reduce
+from functools import lru_cache, reduce
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the conventional alias
 
 from sluicemq.columns.header_values import (
@@ -40,11 +40,17 @@ def read_messages(records: DataFrame) -> DataFrame:
     return records.where(is_message).select(
         topic.alias("topic"),
         F.coalesce("value", F.lit(b"")).alias("payload"),
-        *(value.alias(name) for name, value in decoded_headers(F.col("headers")).items()),
+        *_header_columns(records.sparkSession),
         F.col("partition").cast("int").alias("partition"),
         F.col("offset").cast("bigint").alias("offset"),
         "timestamp",
     )
+
+
+@lru_cache(maxsize=1)
+def _header_columns(_spark: SparkSession) -> tuple[Column, ...]:
+    """Built once for a session, because that takes over a thousand calls into its JVM."""
+    return tuple(value.alias(name) for name, value in decoded_headers(F.col("headers")).items())
 
 
 def decoded_headers(headers: Column) -> dict[str, Column]:
