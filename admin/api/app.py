@@ -7,6 +7,7 @@ from importlib.metadata import version
 from fastapi import APIRouter, Depends, FastAPI, Response
 
 from admin.api.auditing import record_changes
+from admin.api.caller import AppServices
 from admin.api.metrics import ApiMetrics, MetricsMiddleware
 from admin.api.path_names import KeepEncodedSlashes
 from admin.api.problems import add_problem_handlers
@@ -46,7 +47,7 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     )
     app.state.services = services
     app.add_middleware(KeepEncodedSlashes, prefix=PREFIX)
-    app.add_middleware(SizeLimits, logins=services.logins)
+    app.add_middleware(SizeLimits)
     if metrics is not None:
         app.add_middleware(MetricsMiddleware, metrics=metrics)
     add_problem_handlers(app)
@@ -57,11 +58,11 @@ def create_app(services: Services, metrics: ApiMetrics | None = None) -> FastAPI
     ):  # fmt: skip
         api.include_router(routes.router)
     app.include_router(api)
-    app.include_router(_health(services))
+    app.include_router(_health())
     return app
 
 
-def _health(services: Services) -> APIRouter:
+def _health() -> APIRouter:
     router = APIRouter(prefix="/health", tags=["health"])
 
     @router.get("/live")
@@ -70,7 +71,7 @@ def _health(services: Services) -> APIRouter:
         return {"status": "up"}
 
     @router.get("/ready")
-    def ready(response: Response) -> dict[str, str]:
+    def ready(services: AppServices, response: Response) -> dict[str, str]:
         """Readiness check: 503 while the identity database is unavailable."""
         services.database.revisions()
         response.headers["Cache-Control"] = "no-store"

@@ -17,9 +17,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from admin.api.caller import sent_token
 from admin.api.problems import ProblemError, problem
+from admin.api.services import Services
 from identity.errors import DatabaseUnavailableError
 from identity.imports.csv_rows import MAX_IMPORT_BYTES
-from identity.logins import Logins
 from identity.roles import UserRole
 
 MAX_ANONYMOUS_BYTES = 64 << 10
@@ -35,9 +35,8 @@ _LINGER_SECONDS = 5.0
 class SizeLimits:
     """Middleware that limits request bodies by the caller's role, and WebSocket traffic without a login."""
 
-    def __init__(self, app: ASGIApp, logins: Logins) -> None:
+    def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._logins = logins
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Pass a request on, unless it is too large."""
@@ -116,7 +115,8 @@ class SizeLimits:
 
     async def _role(self, connection: HTTPConnection) -> UserRole | None:
         token, _ = sent_token(connection)
-        login = await run_in_threadpool(self._logins.find, token) if token else None
+        services: Services = connection.app.state.services
+        login = await run_in_threadpool(services.logins.find, token) if token else None
         return None if login is None else login.role
 
 

@@ -45,20 +45,33 @@ def fakes(services: Services, tmp_path: Path) -> Iterator[FakeParts]:
     fakes.cluster.close()
 
 
+@pytest.fixture(scope="session")
+def shared_app():
+    """FastAPI needs half a second to prepare the routes."""
+    return create_app(services=None)
+
+
 @pytest.fixture
-def nobody(services: Services) -> TestClient:
+def app(shared_app, services):
+    """The application, with this test's services."""
+    shared_app.state.services = services
+    return shared_app
+
+
+@pytest.fixture
+def nobody(app) -> TestClient:
     """Not logged in."""
-    return TestClient(create_app(services), base_url=f"http://testserver{PREFIX}")
+    return TestClient(app, base_url=f"http://testserver{PREFIX}")
 
 
 @pytest.fixture
-def log_in(services: Services) -> LogIn:
+def log_in(app, services: Services) -> LogIn:
     """Logs in with a cookie, as a user named after the role."""
     services.users.add("first", PASSWORD)
 
     def log_in(role: UserRole) -> TestClient:
         services.users.add(role, PASSWORD, role)
-        client = TestClient(create_app(services), base_url=f"http://testserver{PREFIX}")
+        client = TestClient(app, base_url=f"http://testserver{PREFIX}")
         answer = client.post("/session", json={"name": role, "password": PASSWORD})
         assert answer.status_code == 200, answer.text
         client.headers[CSRF_HEADER] = answer.json()["csrf_token"]
