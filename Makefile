@@ -4,28 +4,31 @@ BIN := $(VENV)/bin
 PYTHON ?=
 # Test processes. Live tests often wait, so three suit two cores (tests/sharing.py). 0 runs them in pytest's own.
 WORKERS ?= 3
-# One runs the tests that need a stack, Spark or three brokers, in turn. The other runs the rest.
-SYSTEM_WORKERS ?= 2
+# Or `uv pip`, which is faster but ignores pip's configuration.
+PIP ?= $(BIN)/python -m pip --disable-pip-version-check
 INSTALLED := $(VENV)/.installed
 JARS := $(VENV)/.jars
 # Tests start hundreds of Python processes. Without cached bytecode, each one compiles the source again.
 unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
-.PHONY: help venv check audit format test test-system test-long docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
+.PHONY: help venv check lint types audit format test test-integration test-system test-ci test-long docs conformance screenshots demo bench chaos up cluster notebooks spark-wheel clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(INSTALLED) $(JARS) ## Set up .venv, the Python packages and the Kafka jars
 
-check: $(INSTALLED) ## Check formatting, lint, types, layers and security, as CI does
+check: lint types ## Check formatting, lint, types, layers and security, as CI does
+
+lint: $(INSTALLED)
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
-	$(BIN)/mypy
 	$(BIN)/lint-imports
 	$(BIN)/bandit --ini setup.cfg --quiet --recursive
 	$(BIN)/python -m pip check
-	$(BIN)/python -m pytest --quiet tests/repository
+
+types: $(INSTALLED)
+	$(BIN)/mypy
 
 audit: $(INSTALLED) ## Check installed packages for known vulnerabilities (needs the network)
 	$(BIN)/pip-audit --local --skip-editable --progress-spinner off
@@ -34,14 +37,20 @@ format: $(INSTALLED) ## Format the code and apply lint fixes
 	$(BIN)/ruff format
 	$(BIN)/ruff check --fix
 
-test: $(INSTALLED) $(JARS) ## Unit, property and Spark tests, and live tests on one shared stack
-	$(BIN)/python -m pytest -n $(WORKERS) -m 'not system and not long' $(PYTEST_ARGS)
+test: $(INSTALLED)-test $(JARS) ## Before each commit: unit and property tests, and each main feature on a real stack
+	$(BIN)/python -m pytest --quiet -n $(WORKERS) --suite=quick $(PYTEST_ARGS)
+
+test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and with other clients
+	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration $(PYTEST_ARGS)
 
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, upgrade and packaging tests
-	$(BIN)/python -m pytest -n $(SYSTEM_WORKERS) --one-stack -m 'system and not long' $(PYTEST_ARGS)
+	$(BIN)/python -m pytest -n $(WORKERS) --suite=system $(PYTEST_ARGS)
+
+test-ci: $(INSTALLED) $(JARS) ## The two above in one run, which is faster
+	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system $(PYTEST_ARGS)
 
 test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI, one at a time
-	$(BIN)/python -m pytest -m long $(PYTEST_ARGS)
+	$(BIN)/python -m pytest --suite=long $(PYTEST_ARGS)
 
 docs: $(INSTALLED) ## Regenerate the settings and CLI references
 	$(BIN)/python -m tools.reference
@@ -88,23 +97,26 @@ $(BIN)/python:
 	"$$found" -m admin.stack.java || exit 1; \
 	"$$found" -m venv $(VENV) || { rm -rf $(VENV); echo "This Python cannot create a virtual environment: install its venv module (Debian: apt-get install python3-venv)." >&2; exit 1; }
 
-# Arguments: the extras, and options of pip.
+# Arguments: the extras, and options of pip. Python compiles the few modules that it imports.
 define install
 @echo "Installing sluicemq[$(1)] into $(VENV)"
 @for try in 1 2 3; do \
-  $(BIN)/python -m pip install --disable-pip-version-check $(2) --editable '.[$(1)]' && exit 0; done; \
+  VIRTUAL_ENV=$(VENV) $(PIP) install --no-compile $(2) --editable '.[$(1)]' && exit 0; done; \
 echo "The Python packages could not be installed: check the network or proxy, then try again." >&2; exit 1
 @touch $@
 endef
 
-$(INSTALLED): setup.cfg pyproject.toml | $(BIN)/python
+$(INSTALLED)-test: setup.cfg pyproject.toml | $(BIN)/python
+	$(call install,test,--quiet)
+
+$(INSTALLED): $(INSTALLED)-test
 	$(call install,dev,--quiet)
 
-# Only the named extras, with pip's progress. Python compiles the few modules that it imports.
+# Only the named extras, with pip's progress.
 $(INSTALLED)-%: setup.cfg pyproject.toml | $(BIN)/python
-	$(call install,$*,--no-compile)
+	$(call install,$*)
 
-$(JARS): admin/stack/ivy.xml | $(INSTALLED)
+$(JARS): admin/stack/ivy.xml | $(INSTALLED)-test
 	@$(BIN)/python -m admin.stack.jars
 	@$(BIN)/python -m admin.stack.class_archives
 	@touch $@

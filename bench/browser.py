@@ -6,8 +6,10 @@ import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
-from playwright.sync_api import Browser, Page, sync_playwright
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, Page
 
 TIMEOUT_MS = 120_000
 """The browser timeout, sized for a busy machine."""
@@ -22,6 +24,8 @@ def chromium() -> str | None:
 @contextmanager
 def running_chromium(program: str) -> Iterator[Browser]:
     """Run the browser. Playwright's event loop occupies this thread meanwhile, so no other loop can run in it."""
+    from playwright.sync_api import sync_playwright  # `make test` imports this module without it
+
     # The sandbox does not work as root in a container, and the browser loads only the console.
     arguments = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]
     with sync_playwright() as playwright:

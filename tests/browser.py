@@ -2,29 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-import pytest
-from playwright.sync_api import Browser, BrowserContext, Locator, Page
+from bench.browser import TIMEOUT_MS, log_in, wait_ready
 
-from bench.browser import TIMEOUT_MS, chromium, log_in, running_chromium, wait_ready
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, BrowserContext, Locator, Page
 
 WIDE, NARROW = {"width": 1280, "height": 860}, {"width": 390, "height": 844}
-
-
-@contextmanager
-def running_browser() -> Iterator[Browser]:
-    """Run Chromium, or skip the test if it is not installed.
-
-    Scope it to one module: Playwright's event loop occupies this thread while it runs.
-    """
-    program = chromium()
-    if program is None:
-        pytest.skip("there is no Chromium: Debian's package is called chromium")
-    with running_chromium(program) as browser:
-        yield browser
 
 
 class Visitor:

@@ -6,19 +6,23 @@ import gc
 import itertools
 import os
 from collections.abc import Callable, Iterator
+from concurrent.futures import wait
 from dataclasses import dataclass
 
 import pytest
-from confluent_kafka import Producer
 from hypothesis import HealthCheck, settings
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
 from admin.stack.kafka import running_kafka
+from bench.browser import chromium, running_chromium
 from kafkaio import shared_clients
+from kafkaio.clients import new_admin
+from tests import jvm_names
 from tests.conformance.collection import ALL_TESTS
+from tests.kafkaio.mock_cluster import MockCluster
 from tests.roles import edge_count, placements_of
-from tests.sharing import GroupScheduling, ends_named_group, start_order
-from tests.suites import is_long_test, is_slow_test, is_system_test
+from tests.sharing import GroupScheduling, ends_named_group, in_start_order
+from tests.suites import QUICK, SUITES, has_no_quick_test, suite_of
 
 # No deadlines: they would measure the machine's load. Every run tries the same examples, unless
 # --hypothesis-profile=explore asks for random ones.
@@ -36,6 +40,7 @@ _JAVA_OPTIONS = (
     "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
 )
 os.environ.setdefault("JDK_JAVA_OPTIONS", " ".join(_JAVA_OPTIONS))
+jvm_names.cache_lookups()
 
 
 @dataclass(frozen=True)
@@ -48,22 +53,31 @@ class LiveKafka:
 
 
 @pytest.fixture(scope="session")
-def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveKafka]:
-    """One broker for the whole session, on random ports. Tests share it: take a prefix of your own for topics."""
-    with running_kafka(tmp_path_factory.mktemp("kafka")) as (broker, supervisor):
+def _broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveKafka]:
+    with running_kafka(tmp_path_factory.mktemp("kafka"), stop_timeout=0) as (broker, supervisor):
         yield LiveKafka(broker.bootstrap, supervisor.pid("kafka"))
 
 
+@pytest.fixture(scope="module")
+def kafka(_broker: LiveKafka) -> LiveKafka:
+    """One broker for the whole session, on random ports. Tests share it: take a prefix of your own for topics.
+
+    The topics of earlier modules are deleted, because each one costs the broker and every gateway some CPU.
+    """
+    admin = new_admin(_broker.bootstrap)
+    if earlier := [name for name in admin.list_topics(timeout=60).topics if not name.startswith("__")]:
+        wait(admin.delete_topics(earlier).values())
+    return _broker
+
+
 @pytest.fixture(scope="session")
-def mock_kafka() -> Iterator[str]:
+def mock_kafka() -> str:
     """The address of librdkafka's in-process mock cluster, which needs no JVM.
 
     Topics are created on first use and cannot be created explicitly. Tests share it, so use a unique topic prefix.
+    It lasts until the process exits, as some of its clients may.
     """
-    keeper = Producer({"bootstrap.servers": "ignored", "test.mock.num.brokers": 1, "log_level": 2})
-    [broker] = keeper.list_topics(timeout=60).brokers.values()
-    yield f"{broker.host}:{broker.port}"
-    del keeper
+    return MockCluster(brokers=1).bootstrap
 
 
 @pytest.fixture(scope="session")
@@ -86,20 +100,30 @@ def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
         yield stack
 
 
+@pytest.fixture(scope="module")
+def browser():
+    """Chromium, for one module: Playwright's event loop occupies this thread while it runs."""
+    program = chromium()
+    if program is None:
+        pytest.skip("there is no Chromium: Debian's package is called chromium")
+    with running_chromium(program) as browser:
+        yield browser
+
+
 @pytest.fixture(scope="module", autouse=True)
 def _without_leftover_clients():
-    """Leftover Kafka clients would keep reconnecting to a closed port, which another test may reuse.
+    """The previous module's Kafka clients would keep reconnecting to a closed port, which another test may reuse.
 
     Destroying one blocks, so the garbage collector must not find it in some thread of a later test.
     """
-    yield
     shared_clients.disconnect()
     gc.collect()
+    gc.freeze()  # Otherwise each module would pay half a second for scanning what the earlier ones keep.
 
 
 def pytest_addoption(parser):
     parser.addoption("--all-roles", action="store_true", help="run live tests on every pair of gateway roles")
-    parser.addoption("--one-stack", action="store_true", help="give all slow system tests to one worker")
+    parser.addoption("--suite", action="append", choices=SUITES, help="run only this suite; repeatable")
 
 
 def pytest_configure(config):
@@ -116,17 +140,23 @@ def pytest_xdist_make_scheduler(config, log):
     return GroupScheduling(config, log)
 
 
+def pytest_ignore_collect(collection_path, config):
+    """`make test` lacks the packages that the other suites import."""
+    return (config.getoption("--suite") == [QUICK] and has_no_quick_test(collection_path)) or None
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Mark the suites before `-m` selects, and put the slowest groups first."""
+    """Select the suites, and put the slowest groups first."""
     config.stash[ALL_TESTS] = list(items)
-    for item in filter(is_system_test, items):
-        item.add_marker(pytest.mark.system)
-    for item in filter(is_slow_test, items):
-        item.add_marker(pytest.mark.slow)
-    for item in filter(is_long_test, items):
-        item.add_marker(pytest.mark.long)
-    items.sort(key=start_order)
+    if suites := config.getoption("--suite"):
+        config.hook.pytest_deselected(items=[item for item in items if suite_of(item) not in suites])
+        items[:] = [item for item in items if suite_of(item) in suites]
+    if config.getoption("--reruns", None):  # It applies only to system tests.
+        for item in items:
+            if suite_of(item) != "system":
+                item.add_marker(pytest.mark.flaky(reruns=0))
+    items[:] = in_start_order(items)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -137,6 +167,7 @@ def pytest_collection():
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(50_000, 20, 50)  # as in a gateway
         gc.enable()
 
 
@@ -151,7 +182,7 @@ def pytest_runtest_teardown(item, nextitem):
 _numbers = itertools.count(1)
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def unique() -> Callable[[str], str]:
     """Make names that no other test and no other run has used, for Kafka topics, prefixes, nodes and client ids."""
     return lambda name: f"{name}-{os.getpid()}-{next(_numbers)}"

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
+import pytest_asyncio
 
 from admin.node.combined import Gateway
 from admin.stack.gateway import MqttAddress
@@ -29,6 +31,8 @@ class Cluster:
     topics: KafkaTopics
 
 
+PARTITIONS = 2
+"""Of most topics; publishes and delayed messages have 3. A coordinator starts a Kafka client for each."""
 _POLL_TIMEOUT = (
     "coordinator.shares.applications.dispatcher._IDLE",
     "coordinator.delayed.scheduler._IDLE",
@@ -39,16 +43,14 @@ _POLL_TIMEOUT = (
 """Poll intervals that delay a thread's shutdown; shortened because every test stops its gateways."""
 
 
-@pytest.fixture
-def cluster(kafka: object, unique: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    """Shared topics with 3 and 2 partitions, for gateways that stop without delay."""
+def new_cluster(bootstrap: str, prefix: str, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+    """Shared topics, for gateways that stop without delay."""
     for timeout in _POLL_TIMEOUT:
-        monkeypatch.setattr(timeout, 0.05)
+        monkeypatch.setattr(timeout, 0.1)
     # Tests stand in for the router, with source offsets that `tbmq.msg.all` never had.
     monkeypatch.setattr("coordinator.coordinator.check_offsets", lambda *_, **__: None)
-    bootstrap = kafka.bootstrap  # type: ignore[attr-defined] # LiveKafka, which no module can import from a conftest
-    topics = KafkaTopics(unique("gateway"))
-    created = topics.shared(3, 2)
+    topics = KafkaTopics(prefix)
+    created = topics.shared(3, *[PARTITIONS] * 5)
     create_topics(bootstrap, created, replication=1)
     await_leaders(bootstrap, created)
     return Cluster(bootstrap, topics)
@@ -58,14 +60,14 @@ Starting = Callable[..., Awaitable[tuple[Gateway, MqttAddress]]]
 """Starts a gateway: node id, and more of its configuration."""
 
 
-@pytest.fixture
-async def start(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Starting]:
-    """Start gateways, which are stopped at the test's end."""
+@asynccontextmanager
+async def running_nodes(cluster: Cluster, folder: Path) -> AsyncIterator[Starting]:
+    """Start gateways, which are stopped at the block's end."""
     started: list[Gateway] = []
 
     async def start_one(node: str, role: str = "combined", on_fatal=None, **fields: Any):
         """An edge needs a running gateway or coordinator. A coordinator has no address."""
-        store = None if role == "edge" else f"sqlite:///{tmp_path}/store.db"
+        store = None if role == "edge" else f"sqlite:///{folder}/store.db"
         settings = {
             "node": node,
             "kafka": cluster.kafka,
@@ -81,6 +83,40 @@ async def start(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Starting]:
         address = await one.start()
         return one, address and MqttAddress(node, *address)
 
-    yield start_one
-    await asyncio.gather(*(one.stop() for one in started if not isinstance(one, Gateway | Coordinator)))
-    await asyncio.gather(*(gateway.stop() for gateway in started))
+    try:
+        yield start_one
+    finally:
+        await asyncio.gather(*(one.stop() for one in started if not isinstance(one, Gateway | Coordinator)))
+        await asyncio.gather(*(gateway.stop() for gateway in started))
+
+
+@pytest.fixture
+def cluster(kafka, unique, monkeypatch) -> Cluster:
+    """A cluster for one test."""
+    return new_cluster(kafka.bootstrap, unique("gateway"), monkeypatch)
+
+
+@pytest.fixture
+async def start(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Starting]:
+    """Start gateways, which are stopped at the test's end."""
+    async with running_nodes(cluster, tmp_path) as start:
+        yield start
+
+
+@pytest.mark.asyncio(loop_scope="class")
+class SharedGateways:
+    """A base for tests that leave their gateways intact and use unique names, so that one pair serves them all."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def cluster(cls, kafka, unique):
+        with pytest.MonkeyPatch.context() as monkeypatch:
+            yield new_cluster(kafka.bootstrap, unique("gateway"), monkeypatch)
+
+    @pytest_asyncio.fixture(scope="class", loop_scope="class")
+    @classmethod
+    async def two(cls, cluster, tmp_path_factory):
+        """The addresses of `gw1` and `gw2`."""
+        async with running_nodes(cluster, tmp_path_factory.mktemp("gateways")) as start:
+            starting = (start(node, application_clients="app.*") for node in ("gw1", "gw2"))
+            yield tuple(address for _, address in await asyncio.gather(*starting))

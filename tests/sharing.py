@@ -1,64 +1,57 @@
-"""How tests are distributed over pytest-xdist workers.
+"""How tests are distributed over pytest-xdist workers. It has no effect on which tests run.
 
-Much of a live test's time is spent waiting, so there are more workers than cores. Tests that share an expensive
-fixture form a group, which runs in one worker so that the fixture starts once. Any other file is a group by itself.
-
-With `--one-stack`, one worker runs all `slow` groups in turn, because two stacks on two cores make each other time out.
+Tests that share an expensive fixture form a group, which runs in one worker so that the fixture starts once. Any other
+file is a group by itself.
 """
 
 from __future__ import annotations
 
 from xdist.scheduler import LoadScopeScheduling
 
-from tests.suites import SLOW_PATHS
+from tests.suites import SUITES, suite_of
 
-SHARED_STACK = "shared stack"
-GROUPS = {
-    "tests/packaging/test_wheel_install.py": "installed wheel",
-    "tests/upgrade/": "upgrade",
-    "tests/live/failures/": "failure stack",
-    "tests/live/test_spark_cluster.py": "Spark cluster",
-    "tests/live/": SHARED_STACK,
-    "tests/notebooks/": SHARED_STACK,
-    "tests/admin/stack/test_embedded.py": SHARED_STACK,
-    "tests/routing/": "the router's Spark session",
-    "tests/library/": "the library's Spark session",
-    "tests/sinks/": "the sinks' Spark session",
-    # These two suffer most from a busy machine, so they start when the other worker has finished.
-    "tests/slow_kafka/": "slow Kafka",
-    "tests/cluster/": "secured Kafka cluster",
-    "tests/stores/": "stores",
-    "tests/identity/": "identity databases",
-}
-"""Path prefix → group. The first match counts, and groups start in this order."""
+SHARED_STACK = ("tests/live/", "tests/notebooks/")
+SEQUENCES = (
+    # Two stacks that recover from faults on two cores make each other time out.
+    ("tests/upgrade/", "tests/live/failures/", "tests/slow_kafka/", "tests/cluster/"),
+    (SHARED_STACK,),
+    ("tests/library/test_platforms.py",),
+    # A worker's Spark sessions share one JVM, which warms up once.
+    ("tests/test_smoke.py", "tests/routing/", "tests/library/", "tests/sinks/"),
+    ("tests/stores/",),
+    ("tests/identity/",),
+    ("tests/admin/api/",),
+)
+"""Groups by path prefix; the first match counts. One worker runs each row, and the rows start in this order."""
+GROUPS = [group for sequence in SEQUENCES for group in sequence]
 
 
 def group_of(node_id):
     """The group of a test."""
     path = node_id.partition("::")[0]
-    return next((group for prefix, group in GROUPS.items() if path.startswith(prefix)), path)
+    return next(filter(path.startswith, GROUPS), path)
 
 
 def ends_named_group(item, next_item):
     """Whether a worker moves on from one of the named groups after this test."""
     group = group_of(item.nodeid)
-    return group in GROUPS.values() and next_item is not None and group_of(next_item.nodeid) != group
+    return group in GROUPS and next_item is not None and group_of(next_item.nodeid) != group
 
 
-def start_order(item):
-    """Sort key that starts slow tests first: the named groups, then live tests, then unit tests."""
-    named = list(GROUPS.values())
-    group = group_of(item.nodeid)
-    return named.index(group) if group in named else len(named) + (not item.get_closest_marker("live"))
+def in_start_order(items):
+    """The named groups first, and then the files by their slowest suite."""
+    ranks = {group: rank for rank, group in enumerate(GROUPS)}
+    for item in sorted(items, key=lambda item: -SUITES.index(suite_of(item))):
+        ranks.setdefault(group_of(item.nodeid), len(ranks))
+    return sorted(items, key=lambda item: ranks[group_of(item.nodeid)])
 
 
 class GroupScheduling(LoadScopeScheduling):
-    """Gives each group to one worker, in collection order."""
+    """Gives each sequence or file to one worker, in collection order."""
 
     def _split_scope(self, nodeid):
-        if self.config.getoption("--one-stack") and nodeid.startswith(SLOW_PATHS):
-            return "slow"
-        return group_of(nodeid)
+        group = group_of(nodeid)
+        return next((sequence[0] for sequence in SEQUENCES if group in sequence), group)
 
     def schedule(self):
         # By default xdist starts with the group that has the most tests, which is not the slowest.

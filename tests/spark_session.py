@@ -36,6 +36,9 @@ def spark_session(local_dir: Path) -> Iterator[SparkSession]:
         .config("spark.driver.extraClassPath", _connector())
         # Test DataFrames have a few rows, and each of their partitions costs a Python task.
         .config("spark.default.parallelism", "2")
+        # As in the router. Otherwise each query has its own class loader, and compiles the same code again.
+        .config("spark.sql.artifact.isolation.enabled", "false")
+        .config("spark.sql.codegen.cache.maxEntries", "1000")
         .config("spark.local.dir", str(local_dir))
         .config("spark.driver.bindAddress", "127.0.0.1")
         .config("spark.driver.host", "127.0.0.1")

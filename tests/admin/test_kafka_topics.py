@@ -15,7 +15,7 @@ from contracts.topic_overrides import TopicOverrides
 from tests.conftest import LiveKafka
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_create_check_describe(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     names = KafkaTopics(unique("topics"))
     topics = [*names.shared(publish_partitions=3), *names.of_node("gw1")]
@@ -28,7 +28,7 @@ def test_create_check_describe(kafka: LiveKafka, unique: Callable[[str], str]) -
         assert administration.existing(prefix=names.prefix) == sorted(topics, key=lambda topic: topic.name)
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_topic_differences_are_reported(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     name = unique("differs")
     with topic_administration(kafka.bootstrap) as administration:
@@ -42,7 +42,7 @@ def test_topic_differences_are_reported(kafka: LiveKafka, unique: Callable[[str]
         ]
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_a_rejected_topic_setting_is_reported(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     topic = KafkaTopic(unique("refused"), 1, {"no.such.setting": "1"})
     with (

@@ -15,7 +15,7 @@ from contracts.ordering import OrderingRules
 from kafkaio.ordering import propose_rules, read_rules
 from sluicemq.kafka.errors import KafkaNotReadyError
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 OWN, NONE = OrderingRules(("devices/{id}/#",)), OrderingRules()
 

@@ -1,9 +1,12 @@
 """`python -m bench` when a bench fails."""
 
+import pytest
 from typer.testing import CliRunner
 
 from admin.errors import PartError
 from bench import cli
+
+pytestmark = pytest.mark.integration
 
 
 def test_a_failed_bench_keeps_the_logs_but_not_the_data(tmp_path, monkeypatch):

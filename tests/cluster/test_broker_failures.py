@@ -12,7 +12,7 @@ from bench.chaos.plan import GATEWAY_SETTINGS, Options
 from bench.chaos.report import closing_line
 from bench.chaos.timeline import Timeline
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
 async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster, unique, tmp_path):

@@ -31,7 +31,7 @@ from tests.nodes import Cluster, start
 
 __all__ = ["start"]
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 NODE = "site1"
 

@@ -12,7 +12,7 @@ from kafkaio import KafkaException, NewTopic, TopicPartition
 from kafkaio.admin.python_admin import new_python_admin
 from kafkaio.clients import new_admin, new_consumer, new_transactional_producer
 
-pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from kafkaio.transactions import fencing_producer
 from tests.coordinator.sessions.test_cluster import join
 from tests.coordinator.shares.test_dispatcher import GROUP, Members
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ from tests.docs.test_tutorial import Terminal
 from tests.live.device import V5, device, numbered
 from tests.live.peers import Peer
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(1_200)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1_200)]
 
 GUIDE = (Path(__file__).parents[2] / "docs" / "backup.md").read_text()
 SESSIONS = {"lamp": "t/#", "app1": "t/#", "worker": "$share/g/t/#", "app2": "$share/apps/t/#"}

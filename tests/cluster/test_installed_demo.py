@@ -8,7 +8,7 @@ import pytest
 from kafkaio.clients import new_admin
 from tests.packaging.installation import Installation
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 BROKER = 2
 

@@ -20,7 +20,7 @@ from routing.supervision.router_log import RouterLog
 from tests.job_process import job_process
 from tests.spark_session import submit_environment
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
 
 TOPICS = KafkaTopics("failover")
 DOWNLINK, APPLICATION = TOPICS.downlink("n1"), TOPICS.application("app1")

@@ -22,7 +22,7 @@ from tests.cluster.identity_provider import CLIENT_ID, CLIENT_SECRET
 from tests.kafkaio.stores import write_pkcs12_stores
 from tests.spark_session import spark_session
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 LOGINS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "PEM", "PKCS12"]
 
@@ -63,6 +63,7 @@ def secret_of(connection):
     return getattr(connection.login, "password", CLIENT_SECRET)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("login", LOGINS)
 def test_all_clients_log_in_and_reveal_no_secret(login, load, spark, unique, tmp_path, caplog, capsys):
     caplog.set_level(logging.DEBUG, "kafka")
@@ -132,6 +133,7 @@ def test_missing_acls_are_named(secured_cluster, unique):
     ) in str(raised.value)
 
 
+@pytest.mark.long
 def test_the_spark_api_works_with_the_documented_acls(secured_cluster, spark, unique, tmp_path):
     topics = KafkaTopics(unique("api"))
     connection = secured_cluster.restricted(topics.prefix)

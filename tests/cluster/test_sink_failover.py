@@ -13,6 +13,8 @@ from stores.messages import MessageRange, MessageStore
 from tests.sinks.process import sink_process, wait_until_started
 from tests.stores.servers import eventually
 
+pytestmark = pytest.mark.long
+
 PARTITIONS = 3  # one per broker
 
 

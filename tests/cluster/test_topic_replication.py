@@ -13,6 +13,8 @@ from kafkaio.offsets import Offsets
 from kafkaio.topics import create_topics
 from tests.admin.topic_states import wait_until
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def names(secured_cluster, unique):

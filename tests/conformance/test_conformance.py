@@ -8,6 +8,8 @@ from tests.conformance.collection import Shown, gather
 from tests.conformance.document import PATH, document
 from tests.conformance.statements import Statement, read_pending, read_statements
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def shown(request: pytest.FixtureRequest) -> Shown:

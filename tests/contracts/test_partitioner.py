@@ -28,7 +28,7 @@ def test_murmur2_is_kafkas(data: bytes, signed: int) -> None:
     assert murmur2(data) == signed & 0xFFFF_FFFF
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_a_producer_chooses_the_same_partition(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     """Gateways write with librdkafka's `murmur2_random`."""
     topic = KafkaTopic(unique("partitioner"), 7)

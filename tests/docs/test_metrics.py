@@ -22,6 +22,8 @@ from tests.admin.cluster.fakes import EDGE
 from tests.docs.metrics_page import DOCS, page_metrics, scraped_metrics
 from tests.telemetry.scraping import served
 
+pytestmark = pytest.mark.integration
+
 ALERTS = DOCS / "deploy" / "prometheus" / "alerts.yaml"
 DASHBOARD = DOCS / "deploy" / "grafana" / "sluicemq.json"
 FOREIGN = {"up", "process_cpu_seconds_total", "process_resident_memory_bytes"}

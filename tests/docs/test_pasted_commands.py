@@ -46,6 +46,7 @@ def test_identity_commands_have_a_database(page):
             assert "--database" in line
 
 
+@pytest.mark.integration
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 @pytest.mark.timeout(600)
 def test_the_authentication_page_secures_the_broker(tmp_path):

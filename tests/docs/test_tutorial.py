@@ -15,7 +15,7 @@ import pytest
 
 from admin.stack.ports import free_ports
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PAGE = (Path(__file__).parents[2] / "docs" / "getting-started.md").read_text()
 PASSWORD = "a-long-password"

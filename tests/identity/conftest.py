@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from identity.database import Database, open_database
-from tests.stores.servers import StoreServer, running
+from tests.stores.servers import MARIADB, POSTGRESQL, StoreServer, running
 
 
 class Clock:
@@ -46,7 +46,7 @@ def database(tmp_path: Path, open_it: Callable[[str], Database]) -> Database:
     return open_it(f"sqlite:///{tmp_path}/identity.db")
 
 
-@pytest.fixture(scope="session", params=["sqlite", "postgresql", "mariadb"])
+@pytest.fixture(scope="session", params=["sqlite", POSTGRESQL, MARIADB])
 def server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
     """Each kind of database server in turn."""
     with running(request.param) as server:

@@ -15,7 +15,7 @@ import pytest
 from identity.credentials import BasicCredentials
 from identity.database import Database, Group
 from identity.stored_credentials import StoredCredentials
-from tests.stores.servers import StoreServer, postgres_programs
+from tests.stores.servers import POSTGRESQL, StoreServer, postgres_programs
 
 COPIED = 40
 """Credentials that are surely in the copy; others are written while it is made."""
@@ -53,7 +53,7 @@ def test_sqlite_online_backup_and_restore(tmp_path: Path, open_it: Callable[[str
     StoredCredentials(restored).add(BasicCredentials(name="new", client_id="new"))
 
 
-@pytest.mark.parametrize("server", ["postgresql"], indirect=True)
+@pytest.mark.parametrize("server", [POSTGRESQL], indirect=True)
 def test_postgresql_dump_and_restore(server: StoreServer, open_it: Callable[[str], Database]) -> None:
     programs = postgres_programs()
     before, after = server.fresh()["url"], server.fresh()["url"]

@@ -12,13 +12,13 @@ _library.rd_kafka_mock_cluster_bootstraps.restype = c_char_p
 
 
 class MockCluster:
-    """Brokers 1 to 3 on loopback."""
+    """Brokers on loopback, numbered from 1. The methods expect three."""
 
-    def __init__(self):
+    def __init__(self, brokers=3):
         config = c_void_p(_library.rd_kafka_conf_new())
         _library.rd_kafka_conf_set(config, b"log_level", b"2", None, 0)
         self._handle = c_void_p(_library.rd_kafka_new(0, config, None, 0))
-        self._cluster = c_void_p(_library.rd_kafka_mock_cluster_new(self._handle, 3))
+        self._cluster = c_void_p(_library.rd_kafka_mock_cluster_new(self._handle, brokers))
         self.bootstrap = _library.rd_kafka_mock_cluster_bootstraps(self._cluster).decode()
 
     def close(self):

@@ -34,6 +34,8 @@ from tests.admin.cli.identity_command import Command
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.sinks.running import empty
 
+pytestmark = pytest.mark.integration
+
 
 class Deployment:
     def __init__(self, brokers, prefix, folder, stack):

@@ -12,7 +12,7 @@ from admin.kafka_topics import topic_administration
 from contracts.kafka_topics import KafkaTopic
 from kafkaio.log_lag import LogLag
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 FUTURE_MS = 4_000_000_000_000
 """Everything is older than this."""

@@ -19,6 +19,8 @@ from kafkaio.tail import LogTail
 from sluicemq.kafka.errors import KafkaNotReadyError, OffsetsRewoundError
 from tests.kafkaio.mock_cluster import MockCluster
 
+pytestmark = pytest.mark.integration
+
 TIMEOUT = 60
 
 

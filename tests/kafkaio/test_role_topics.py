@@ -7,7 +7,7 @@ from kafkaio.role_topics import create_coordinator_topics
 from kafkaio.topics import create_topics, partition_counts
 from sluicemq.kafka.errors import KafkaNotReadyError
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture

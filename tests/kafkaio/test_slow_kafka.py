@@ -23,6 +23,8 @@ from sluicemq.kafka.timeouts import round_trip
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.new_topics import await_leaders
 
+pytestmark = pytest.mark.integration
+
 PRODUCE, ADD_OFFSETS_TO_TXN = 0, 25
 
 
@@ -130,7 +132,6 @@ def test_a_transaction_that_follows_another_closely_is_retried_at_once(brokers):
     assert int(pause_ms) < 20
 
 
-@pytest.mark.live
 def test_transaction_markers_count_as_progress(kafka, unique):
     """Aborted transactions are what compaction leaves of committed ones: a marker each, and no record to read."""
     topic = KafkaTopic(unique("markers"), 1, {})

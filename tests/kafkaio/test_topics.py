@@ -47,7 +47,7 @@ def test_existing_topics_need_only_one_responsive_broker(brokers):
     assert partition_count(brokers.bootstrap, "p.t") == 2
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_later_topics_inherit_min_in_sync_and_follow_the_overrides(kafka, unique, monkeypatch):
     names = KafkaTopics(unique("inherit"))
     with topic_administration(kafka.bootstrap) as administration:

@@ -14,13 +14,17 @@ from pathlib import Path
 import pyspark
 
 from admin.stack.jars import connector_jars, home
+from admin.stack.spark_submit import submit_environment
 
 OLDEST = "3.5.7"
 CONNECT_VARIABLE = "TEST_SPARK_CONNECT"
 SETTINGS = {
     "spark.master": "local[2]",
     "spark.driver.bindAddress": "127.0.0.1",
+    "spark.driver.extraJavaOptions": "-XX:+UseSerialGC",
     "spark.driver.host": "127.0.0.1",
+    "spark.python.sql.dataFrameDebugging.enabled": "false",
+    "spark.sql.codegen.cache.maxEntries": "1000",
     "spark.ui.enabled": "false",
     "spark.ui.showConsoleProgress": "false",
 }
@@ -69,6 +73,8 @@ def connect_server(folder):
         "PYSPARK_PYTHON": sys.executable,
         "SPARK_LOCAL_IP": "127.0.0.1",
     }
+    if pyspark.__version__.startswith("4.2."):
+        environment |= submit_environment()  # with the class archive
     log = folder / "connect.log"
     with (
         log.open("w") as output,

@@ -13,7 +13,7 @@ from confluent_kafka import TopicPartition
 
 import sluicemq.spark as mqtt
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 HOUR_MS = 3_600_000
 FIRST_MS = (int(time.time() * 1000) // HOUR_MS - 5) * HOUR_MS

@@ -13,6 +13,8 @@ from pyspark.sql import functions as F  # noqa: N812
 from sluicemq.spark.selection import select_messages
 from tests.library.messages import CAME_AT, records
 
+pytestmark = pytest.mark.integration
+
 AT = 1_798_275_559
 """41 s before `CAME_AT`."""
 NO_OBJECT, UNKNOWN = [("", "not exactly one JSON object")], [("", "no field of the schema")]

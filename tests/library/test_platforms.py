@@ -11,7 +11,7 @@ import pytest
 
 from tests.library.platforms import CONNECT_VARIABLE, OLDEST, installed
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(1_500)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(1_500)]
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_the_library_works_on(version, api, pytestconfig):
         folders = (installed(f"pyspark=={version}"), installed("pyarrow==20.0.0"))
         environment["PYTHONPATH"] = os.pathsep.join(map(str, folders))
     # Older versions of PySpark use what Python and pandas have since deprecated.
-    options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore", "-m", "not system"]
+    options = ["-q", "--tb=short", "-p", "no:cacheprovider", "-W", "ignore", "--suite=integration"]
     # Through Connect the same SQL reaches the same parser, so the two deepest schemas are enough.
     selection = ["-k", "not test_payloads.py or any_depth"] if api == "connect" else []
     done = subprocess.run(

@@ -11,7 +11,7 @@ from pyspark.sql import functions as F  # noqa: N812
 import sluicemq.spark as mqtt
 from tests.library.messages import drain
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def test_read_takes_filters_and_a_time_range(spark, broker, cluster):

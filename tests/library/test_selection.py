@@ -12,6 +12,8 @@ from sluicemq.formats.topics import matches
 from sluicemq.spark.selection import select_messages
 from tests.library.messages import records
 
+pytestmark = pytest.mark.integration
+
 
 def on_topics(spark, *topics):
     return records(spark, *({"key": topic.encode()} for topic in topics))

@@ -16,6 +16,8 @@ from sluicemq.spark.sparkplug.nodes import ROW_COLUMNS, EdgeNode, Message, Parse
 from tests.library.messages import CAME_AT, drain, records
 from tests.library.sparkplug import Encoder, library
 
+pytestmark = pytest.mark.integration
+
 AT_MS = int(CAME_AT.timestamp() * 1000)
 NO_BIRTH = "no birth is known for this metric"
 
@@ -175,7 +177,6 @@ def test_a_wrong_clock_is_flagged_and_damage_stops_nothing(spark):
     assert (first.value_long, first.time, "60 s ahead" in first.error) == (1, None, True)
 
 
-@pytest.mark.live
 def test_a_restarted_stream_knows_the_births(spark, broker, cluster, tmp_path):
     node = Encoder(AT_MS)
 

@@ -11,7 +11,7 @@ from contracts.publish_record import MessageProperties, PublishRecord
 from sluicemq.columns.published import published_columns
 from tests.library.messages import COLUMNS, NOW, inbox, publish
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def test_every_field_is_written(spark, broker, cluster):

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 import psutil
 import pytest
-from playwright.sync_api import Browser
 
 from admin.stack.administration import Administration
 from admin.stack.embedded import Stack
 from admin.stack.gateway import MqttAddress
-from tests.browser import running_browser
 from tests.live.consoles import administered
 from tests.live.peers import Peer
 from tests.roles import PLACEMENTS
@@ -24,13 +22,6 @@ Connecting = Callable[..., Awaitable[Peer]]
 def administration(stack: Stack) -> Administration:
     """The stack's admin server, once it is ready."""
     return administered(stack)
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    """Chromium, for the tests of a module."""
-    with running_browser() as browser:
-        yield browser
 
 
 @pytest.fixture

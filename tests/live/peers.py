@@ -110,11 +110,12 @@ async def within(awaitable: Awaitable[T], seconds: float = TIMEOUT) -> T:
 
 
 async def eventually(holds: Callable[[], bool], what: str, seconds: float = TIMEOUT) -> None:
-    """Poll an external condition for which there is no event."""
-    deadline = asyncio.get_running_loop().time() + seconds
+    """Poll an external condition for which there is no event; less often as the wait gets longer."""
+    began_at = asyncio.get_running_loop().time()
     while not holds():
-        assert asyncio.get_running_loop().time() < deadline, f"not within {seconds:g} s: {what}"
-        await asyncio.sleep(0.02)
+        waited = asyncio.get_running_loop().time() - began_at
+        assert waited < seconds, f"not within {seconds:g} s: {what}"
+        await asyncio.sleep(min(0.02 + waited / 20, 0.5))
 
 
 def check_all_since(came: list[int], since: int, end: int) -> None:

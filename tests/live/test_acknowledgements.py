@@ -12,7 +12,7 @@ from tests.live.device import V3_1_1, V5, Device, device
 from tests.live.raw import let_time_pass
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 
 async def finish(here: Device, packet_id: int) -> None:

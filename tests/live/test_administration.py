@@ -18,7 +18,7 @@ from identity.roles import UserRole
 from tests.live.conftest import Connecting
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PASSWORD = "a-long-password"
 

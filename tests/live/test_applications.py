@@ -21,7 +21,7 @@ from tests.live.test_shared import PERSISTENT, taken, together
 from tests.new_topics import await_leaders
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture(params=["plain", "hashed"])

@@ -14,7 +14,7 @@ from tests.live.peers import eventually
 MOSQUITTO = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
 
 pytestmark = [
-    pytest.mark.live,
+    pytest.mark.integration,
     pytest.mark.skipif(MOSQUITTO is None, reason="Mosquitto is not installed"),
 ]
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 FORMATS = {
     "version": r"SluiceMQ version \S+",

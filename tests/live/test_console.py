@@ -18,7 +18,7 @@ from bench.browser import TIMEOUT_MS
 from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 _TRAFFIC = 40

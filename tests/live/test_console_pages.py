@@ -21,7 +21,7 @@ from tests.browser import Visitor
 from tests.live.consoles import PASSWORD, USER
 from tests.stores.servers import eventually
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 

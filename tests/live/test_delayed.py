@@ -13,7 +13,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 async def test_delayed_messages_arrive_when_due_with_their_properties(

@@ -9,7 +9,7 @@ from admin.demo.replay import RoamingScript, replay
 from admin.demo.roaming import Stage
 from admin.stack.gateway import MqttAddress
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.mark.mqtt(v3="7.1.2-1")

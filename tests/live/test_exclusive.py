@@ -11,7 +11,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.live.conftest import Connecting
 from tests.live.peers import V5, sibling, within
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.mark.parametrize("expiry", [0, 600])

@@ -16,7 +16,7 @@ from tests.live.conftest import Connecting
 from tests.live.device import V5, device
 from tests.live.raw import Raw, raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def publish_in(frame: bytes) -> Publish:

@@ -10,7 +10,7 @@ from tests.live.device import V5, device
 from tests.live.peers import within
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH), pytest.mark.timeout(300, func_only=True)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH), pytest.mark.timeout(300, func_only=True)]
 
 COUNT, PAYLOAD = 5_000, bytes(1_000)
 """20 pages of retained messages, five in-flight windows, and more than a forwarder's credit."""
@@ -59,6 +59,7 @@ async def test_retained_messages_precede_later_answers(gw2, topic, tree, client_
         assert [type(await silent.next()) for _ in range(6)] == [*[Publish] * 5, PubAck]
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("mosquitto_sub"), reason="not installed: mosquitto-clients")
 async def test_mosquitto_sub_removes_a_retained_tree(connect, gw2, topic):
     """It stops deleting at the first live message, which is its own first deletion."""

@@ -12,7 +12,7 @@ from tests.live.device import device
 from tests.live.peers import V3_1_1, V5, within
 from tests.live.raw import raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 LIMIT = 1 << 20
 """The default."""

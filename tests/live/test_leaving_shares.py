@@ -15,7 +15,7 @@ from tests.live.raw import raw_connection
 from tests.new_topics import await_leaders
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture(params=["device", "app"])

@@ -13,7 +13,7 @@ from tests.live.peers import TIMEOUT
 PROJECT = Path(__file__).with_name("mqttjs")
 
 pytestmark = [
-    pytest.mark.live,
+    pytest.mark.integration,
     pytest.mark.skipif(
         not (shutil.which("node") and (PROJECT / "node_modules").is_dir()),
         reason="MQTT.js is not installed: run `npm ci --prefix tests/live/mqttjs`",

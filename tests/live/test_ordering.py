@@ -9,7 +9,7 @@ from edge.mqtt.packets import Publish, Will
 from tests.live.peers import V3_1_1
 from tests.live.raw import raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 NODES = 12
 QOS_CYCLES = [(0,), (2, 1), (2, 0, 1)]

@@ -14,7 +14,7 @@ from tests.live.conftest import Connecting
 from tests.live.device import Device, device
 from tests.live.peers import V3_1_1, V5, Peer
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 Got = tuple[str, int, tuple[int, ...]]
 """Payload, QoS, identifiers."""

@@ -17,7 +17,7 @@ from tests.live.conftest import Connecting
 from tests.live.raw import raw_connection
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 ACCEPTED_3 = "20020000"
 ACCEPTED_5 = "20..0000.*"

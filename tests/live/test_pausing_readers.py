@@ -6,7 +6,7 @@ from edge.mqtt.packets import Publish, Subscribe, Subscription, Will
 from tests.live.raw import raw_connection
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 PICTURE = bytes(400_000)
 

@@ -19,7 +19,7 @@ from tests.live.peers import eventually
 from tests.live.raw import drain_uplink
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.mark.mqtt(

@@ -11,7 +11,7 @@ from tests.live.peers import V3_1_1
 from tests.live.raw import raw_connection
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def encode(*packets):

@@ -9,7 +9,7 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1, V3_1_1
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PROPERTIES = Properties(
     payload_format_indicator=1,

@@ -9,7 +9,7 @@ import pytest
 from admin.stack.gateway import MqttAddress
 from tests.live.conftest import Connecting
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 ROUNDS = 250
 """For each placement of the roles."""

@@ -7,7 +7,7 @@ from tests.live.raw import raw_connection
 from tests.live.test_pausing_readers import PICTURE, stop_reading
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 
 async def test_pictures_and_states_arrive_after_a_pause(connect, gw1, gw2, topic):

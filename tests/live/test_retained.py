@@ -26,7 +26,7 @@ from tests.live.raw import drain_uplink, raw_connection
 from tests.live.test_properties import PROPERTIES
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 PERSISTENT = Properties(session_expiry_interval=600)
 

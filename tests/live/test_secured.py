@@ -32,7 +32,7 @@ from tests.live.raw import Raw
 from tests.live.secured import PASSWORD, Secured, secured_gateways
 from tests.live.test_foreign_clients import PahoClient
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PERSISTENT = {"properties": Properties(session_expiry_interval=600), "clean_start": False}
 Transport = Literal["tcp", "websockets"]

@@ -13,7 +13,7 @@ from tests.live.conftest import Connecting
 from tests.live.device import V5, Device, device
 from tests.live.raw import let_time_pass
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 FOR_EVER = 0xFFFF_FFFF
 FIN, CUT, GOODBYE = "FIN", "cut", "DISCONNECT"

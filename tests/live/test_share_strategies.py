@@ -11,7 +11,7 @@ from admin.stack.gateway import MqttAddress
 from tests.live.conftest import Connecting
 from tests.live.peers import Peer, eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 GROUPS = {1: "by-topic", 2: "by-client", 3: "stuck", 4: "near"}
 """The configured groups, by the subscription identifier that marks their messages."""

@@ -17,7 +17,7 @@ from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, Peer
 from tests.live.raw import drain_uplink, raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(session_expiry_interval=3600)
 

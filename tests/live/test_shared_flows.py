@@ -13,7 +13,7 @@ from tests.live.device import V5, device
 from tests.live.raw import drain_uplink
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from tests.live.device import device
 from tests.live.peers import Peer, within
 from tests.live.raw import Raw, raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 MESSAGES = 20_000
 WINDOW = 500

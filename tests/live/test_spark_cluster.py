@@ -22,7 +22,7 @@ from tests.live.peers import Peer, eventually
 from tests.routing.hooks.test_failures import ALARM
 from tests.routing.hooks.test_hooks import rule
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
 
 TIMEOUT = 150.0
 KILLED = ["spark-worker1", "spark-master", "spark-worker2"]

@@ -12,7 +12,7 @@ from tests.live.peers import V3_1_1, V5, sibling
 from tests.live.raw import drain_uplink
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.mark.mqtt(v3="4.7.2-1", v5="4.7.2-1")

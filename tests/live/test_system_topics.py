@@ -24,7 +24,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.live.conftest import Connecting
 from tests.live.peers import V3_1_1, V5, Peer, sibling
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 async def came_until(peer: Peer, fence: str) -> list[Publish]:

@@ -16,7 +16,7 @@ from tests.live.peers import sibling
 from tests.live.raw import raw_connection
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 ROUNDS = 20
 FAREWELL = {V3_1_1: "", V5: "e0..8e.*"}

@@ -17,7 +17,7 @@ from tests.edge.mqtt.test_reading import read_all
 from tests.live.conftest import Connecting
 from tests.live.raw import Raw, raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(topic_alias_maximum=1, session_expiry_interval=600)
 

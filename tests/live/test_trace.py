@@ -19,7 +19,7 @@ from edge.mqtt.properties import NO_PROPERTIES, Properties
 from tests.live.conftest import Connecting
 from tests.live.peers import within
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600, func_only=True)]
 
 STEPS = {"appended", "routed", "sent", "acknowledged"}
 Steps = Callable[[], Awaitable[dict[str, Any]]]

@@ -22,7 +22,7 @@ from tests.live.peers import within
 from tests.live.test_foreign_clients import PahoClient
 from tests.roles import BOTH
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 V5 = ProtocolVersion.V5
 PINGREQ, PINGRESP = bytes.fromhex("C000"), bytes.fromhex("D000")

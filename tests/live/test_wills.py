@@ -17,7 +17,7 @@ from tests.live.peers import V3_1_1, Peer, sibling
 from tests.live.raw import Raw, raw_connection
 from tests.roles import BOTH
 
-pytestmark = [pytest.mark.live, pytest.mark.roles(*BOTH)]
+pytestmark = [pytest.mark.integration, pytest.mark.roles(*BOTH)]
 
 FIN = ""
 

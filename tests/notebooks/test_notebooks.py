@@ -29,6 +29,7 @@ TIMEOUT = 240
 
 # Jupyter's own client uses what its libraries deprecate.
 pytestmark = [
+    pytest.mark.system,
     pytest.mark.timeout(600, func_only=True),
     pytest.mark.filterwarnings("default::DeprecationWarning"),
 ]
@@ -50,13 +51,14 @@ def execute(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list
     return [output for cell in notebook.cells for output in cell.get("outputs", [])]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem in SHOWN.keys() - ON_A_STACK], ids=by_name)
 def test_notebook_runs_standalone(path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv(STACK_VARIABLE, raising=False)
     assert SHOWN[path.stem] in str(execute(path, monkeypatch, tmp_path)).replace("\\'", "'")
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.parametrize("path", [p for p in NOTEBOOKS if p.stem in ON_A_STACK], ids=by_name)
 def test_notebook_runs_against_a_broker(
     stack: Stack, path: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path

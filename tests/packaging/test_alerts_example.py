@@ -18,7 +18,7 @@ from admin.stack.wheel import SOURCE
 from tests.live.peers import Peer
 from tests.packaging.installation import Installation
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 START = datetime(2026, 12, 1, 10, tzinfo=UTC)
 

@@ -12,6 +12,8 @@ from packaging.utils import canonicalize_name
 from admin.stack import wheel
 from tests.packaging.dependencies import dependencies
 
+pytestmark = pytest.mark.system
+
 _IMPORTS = """
 import importlib, sys
 from importlib.machinery import BuiltinImporter, FrozenImporter, PathFinder

@@ -10,6 +10,8 @@ import pytest
 from admin.stack.wheel import SOURCE, copy_sources
 from tests.packaging.installation import Installation
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory):

@@ -18,6 +18,8 @@ from tests.library.platforms import OLDEST, SETTINGS, installed
 from tests.packaging.installation import Installation
 from tests.routing.broker import Broker
 
+pytestmark = pytest.mark.system
+
 JOB = """
 import json, sys
 import contracts, sinks
@@ -56,7 +58,6 @@ def test_it_has_one_package_and_no_dependency(small_wheel):
     assert all("extra ==" in one and "pyspark" not in one for one in metadata.get_all("Requires-Dist"))
 
 
-@pytest.mark.live
 @pytest.mark.timeout(600)
 def test_a_job_reads_and_writes_beside_its_own_packages(small_wheel, kafka, unique, tmp_path):
     broker = Broker(kafka.bootstrap, KafkaTopics(unique("t")))

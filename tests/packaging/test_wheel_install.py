@@ -18,7 +18,7 @@ from tests.live.device import device
 from tests.live.peers import Peer, eventually
 from tests.packaging.installation import Installation
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
 @pytest.fixture(scope="module")

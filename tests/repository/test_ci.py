@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
-import shlex
 import subprocess
 import sys
+
+import pytest
+
+pytestmark = pytest.mark.integration
 
 REQUIRED = {
     "a gateway kill": "tests/live/failures/test_recovery.py::test_a_gateway_kill",
@@ -22,20 +25,19 @@ REQUIRED = {
 """The beginnings of the tests' ids."""
 
 
-def test_ci_runs_both_suites_whole_and_unconditionally(pytestconfig):
+def test_ci_runs_its_suites_whole_and_unconditionally(pytestconfig):
     script = (pytestconfig.rootpath / ".ci" / "run").read_text()
-    assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-system"]
+    assert re.findall(r"^make (test\S*) ", script, re.MULTILINE) == ["test", "test-ci"]
     assert not re.search(r"""["' ](-m|-k|--deselect|--ignore)\b|\bexit\b|\bSECONDS\b""", script)
 
 
-def test_the_system_suite_has_the_required_tests(pytestconfig):
+def test_ci_has_the_required_tests(pytestconfig):
     root = pytestconfig.rootpath
-    [recipe] = re.findall(
-        r"^test-system:.*\n.* -m pytest (.*)", (root / "Makefile").read_text(), re.MULTILINE
-    )
-    options = shlex.split(recipe)
+    [recipe] = re.findall(r"^test-ci:.*\n.* -m pytest (.*)", (root / "Makefile").read_text(), re.MULTILINE)
+    suites = re.findall(r"--suite=\w+", recipe)
+    assert suites == ["--suite=integration", "--suite=system"]
     paths = sorted({test.partition("::")[0] for test in REQUIRED.values()})
-    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", options[options.index("-m") + 1]]
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *suites]
     collected = subprocess.run([*command, *paths], cwd=root, capture_output=True, text=True)
     assert collected.returncode == 0, collected.stdout + collected.stderr
     assert [what for what, test in REQUIRED.items() if f"\n{test}" not in f"\n{collected.stdout}"] == []

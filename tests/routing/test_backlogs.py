@@ -16,7 +16,7 @@ from contracts.routed_record import decode_route
 from tests.routing.broker import Broker
 from tests.routing.running import running_router
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 
 
 def ends_of_batches(checkpoint: Path) -> list[int]:

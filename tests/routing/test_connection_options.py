@@ -71,7 +71,7 @@ def test_a_rejected_job_exits_before_it_starts_spark(config, monkeypatch, capsys
     assert "wrong password for router" in capsys.readouterr().err
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_a_replay_needs_only_the_file(spark, broker, tmp_path):
     config = tmp_path / "client.properties"
     config.write_text(f"bootstrap.servers={broker.bootstrap}\n")

@@ -87,8 +87,7 @@ def test_a_replay_ignores_fences(spark):
     assert len(plan(spark, fence(99, 99), {}, fences_from=None).collect()) == 1
 
 
-@pytest.mark.live
-@pytest.mark.system
+@pytest.mark.long
 def test_a_real_time_query_stops_at_a_fence_and_its_replacement_passes(spark, broker, tmp_path):
     broker.create_nodes("n1")
     broker.subscribe("c1", "t", "n1")

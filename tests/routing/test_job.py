@@ -69,9 +69,8 @@ def delivered(broker, count):
     return numbers
 
 
-@pytest.mark.live
-@pytest.mark.timeout(400)
 @pytest.mark.system
+@pytest.mark.timeout(400)
 def test_failover_loses_nothing_and_keeps_the_order(broker, tmp_path):
     broker.create_nodes("n1")
     broker.subscribe("c1", "k/#", "n1")
@@ -99,10 +98,8 @@ def test_failover_loses_nothing_and_keeps_the_order(broker, tmp_path):
         kill_jvm(first)
 
 
-@pytest.mark.live
-@pytest.mark.timeout(900)
-@pytest.mark.system
 @pytest.mark.long
+@pytest.mark.timeout(900)
 def test_a_slow_kafka_causes_no_takeover_and_no_restart(broker, tmp_path):
     """I17: a whole rollover, and the delivery of all messages, while every round trip takes 2.1 s."""
     broker.create_nodes("n1")

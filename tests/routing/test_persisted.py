@@ -68,7 +68,7 @@ def expected(broker: Broker) -> Told:
     return found
 
 
-@pytest.mark.live
+@pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_batch_and_stream_agree_with_the_contracts(
     spark: SparkSession, broker: Broker, tmp_path: Path

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from typing import Any
 
-import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pyspark.sql import DataFrame, Row, SparkSession
@@ -55,6 +54,19 @@ def way(row: Row) -> tuple[str, str, str]:
     return "downlink", *told(row)
 
 
+def from_offset(found: list[Row], offset: int) -> list[Row]:
+    return [row for row in found if decode_route(row.headers).offset == offset]
+
+
+def at_each_qos(spark: SparkSession, hit: RouteHit) -> DataFrame:
+    """Three messages in partition 3, whose offsets are their QoS."""
+    records = (PublishRecord("a/b", b"p", "c", "gw1", qos, routes=[hit]) for qos in range(3))
+    return rows.publishes(
+        spark,
+        *({"key": b"a/b", "value": b"p", "headers": publish_headers(one), "partition": 3} for one in records),
+    )
+
+
 def test_a_routed_record_is_golden(spark: SparkSession) -> None:
     record = PublishRecord("a/b", b"\x00payload", "c", "gw1", 1, True, routes=[RouteHit("a/+", "n2")])
     publishes = rows.publishes(
@@ -83,14 +95,19 @@ def test_a_routed_record_is_golden(spark: SparkSession) -> None:
     assert taken == PublishRecord("a/b", b"\x00payload", "c", "gw1", 1, True)
 
 
-@pytest.mark.parametrize(("others", "copies"), [(0, 1), (7, 1), (8, 2)])
-def test_a_route_in_the_table_and_among_a_few_in_band_yields_one_record(spark, others, copies):
-    hits = [RouteHit("a/+", "n1"), *(RouteHit("a/+", f"other{number}") for number in range(others))]
-    headers = publish_headers(PublishRecord("a/b", b"", routes=hits))
+def test_a_route_in_the_table_and_among_a_few_in_band_yields_one_record(spark):
+    cases = [
+        ([RouteHit("a/+", f"other{n}") for n in range(count)], copies)
+        for count, copies in ((0, 1), (7, 1), (8, 2))
+    ]
+    records = [PublishRecord("a/b", b"", routes=[RouteHit("a/+", "n1"), *others]) for others, _ in cases]
+    publishes = rows.publishes(spark, *({"key": b"a/b", "headers": publish_headers(one)} for one in records))
     table = rows.routes(spark, ("a/+", "n1"), ("a/+", "n2"), ("a/b", "n1"))
-    found = routed(rows.publishes(spark, {"key": b"a/b", "headers": headers}), table, Shape(2, (1,), False))
-    expected = [("n2", "a/+"), ("n1", "a/b"), *[("n1", "a/+")] * copies]
-    assert sorted(map(told, found)) == sorted([*expected, *((hit.node, hit.filter) for hit in hits[1:])])
+    found = routed(publishes, table, Shape(2, (1,), False))
+    for offset, (others, copies) in enumerate(cases):
+        expected = [("n2", "a/+"), ("n1", "a/b"), *[("n1", "a/+")] * copies]
+        expected += [(hit.node, hit.filter) for hit in others]
+        assert sorted(map(told, from_offset(found, offset))) == sorted(expected)
 
 
 def test_a_probe_is_answered_once_for_each_table_partition(spark: SparkSession) -> None:
@@ -161,35 +178,29 @@ def test_the_join_agrees_with_the_oracle(
     assert found == expected
 
 
-@pytest.mark.parametrize("qos", range(3))
-def test_a_record_of_the_persisted_log_is_golden(spark: SparkSession, qos: int) -> None:
-    record = PublishRecord("a/b", b"p", "c", "gw1", qos, routes=[RouteHit("a/+", "later", DEVICE)])
-    publishes = rows.publishes(
-        spark,
-        {"key": b"a/b", "value": b"p", "headers": publish_headers(record), "partition": 3, "offset": 12},
-    )
+def test_a_record_of_the_persisted_log_is_golden(spark: SparkSession) -> None:
     table = rows.routes(
         spark,
         {"route_key": "a/b", "kind": DEVICE, "node": "client/é"},
         {"route_key": "a/b", "kind": NODE0, "node": "n1"},
     )
-    found = {row.key: row for row in routed(publishes, table)}
-    if qos == 0:
-        assert [way(row) for row in found.values()] == [("downlink", "n1", "a/b")]
-        return
-    assert {way(row) for row in found.values()} == {
-        ("persisted", "client/é", "a/b"),
-        ("persisted", "later", "a/+"),
-    }
-    assert found["client/é"].asDict() == {
-        "topic": "p.msg.persisted",
-        "key": "client/é",
-        "value": bytearray(b"p"),
-        "headers": [
-            ("client-id", b"c"), ("node", b"gw1"), ("protocol", b"5"), ("qos", b"%d" % qos), ("retain", b"0"),
-            ("topic", b"a/b"), ("id", b"3:12"), ("filter", b"a/b"),
-        ],
-    }  # fmt: skip
+    records = routed(at_each_qos(spark, RouteHit("a/+", "later", DEVICE)), table)
+    assert [way(row) for row in from_offset(records, 0)] == [("downlink", "n1", "a/b")]
+    for qos in (1, 2):
+        found = {row.key: row for row in from_offset(records, qos)}
+        assert {way(row) for row in found.values()} == {
+            ("persisted", "client/é", "a/b"),
+            ("persisted", "later", "a/+"),
+        }
+        assert found["client/é"].asDict() == {
+            "topic": "p.msg.persisted",
+            "key": "client/é",
+            "value": bytearray(b"p"),
+            "headers": [
+                ("client-id", b"c"), ("node", b"gw1"), ("protocol", b"5"), ("qos", b"%d" % qos), ("retain", b"0"),
+                ("topic", b"a/b"), ("id", b"3:%d" % qos), ("filter", b"a/b"),
+            ],
+        }  # fmt: skip
 
 
 def test_unroutable_records_are_dropped(spark: SparkSession) -> None:
@@ -237,7 +248,7 @@ def test_strange_headers_do_not_keep_a_message_from_its_route(spark: SparkSessio
     )
     records = routed(publishes, rows.routes(spark, ("x", "n1")))
     for offset, headers in enumerate(cases):
-        found = [row for row in records if decode_route(row.headers).offset == offset]
+        found = from_offset(records, offset)
         assert {told(row) for row in found} == {("n1", "x")}, headers
         assert bytes(found[0].value) == b""
         kept = list(headers or ())
@@ -271,12 +282,6 @@ def test_the_persisted_log_in_quarantine_gets_nothing(spark: SparkSession) -> No
     ]
 
 
-def test_no_lambda_is_in_the_plan_of_few_shapes(spark: SparkSession) -> None:
-    """Lambdas are interpreted, and take the operators that have them out of compiled code."""
-    plan = route(rows.publishes(spark, {}), rows.routes(spark, ("a", "n")), [ALL], TOPICS, 1)
-    assert "lambda" not in plan._jdf.queryExecution().executedPlan().toString().lower()
-
-
 def test_many_shapes_take_the_generic_path_in_the_same_plan(spark: SparkSession) -> None:
     shapes = [Shape(depth, (0,), tail) for depth in range(1, 40) for tail in (False, True)]
     publishes = rows.publishes(spark, {"key": b"a/b"}, {"key": b"/".join([b"q"] * 30)})
@@ -288,27 +293,25 @@ def test_many_shapes_take_the_generic_path_in_the_same_plan(spark: SparkSession)
     assert found == [(0, "+/#"), (0, "+/b"), (1, "+/#"), (1, deep)]
 
 
-def test_no_python_is_in_the_plan(spark: SparkSession) -> None:
+def test_no_python_and_no_lambda_is_in_the_plan_of_few_shapes(spark: SparkSession) -> None:
+    """Lambdas are interpreted, and take the operators that have them out of compiled code."""
     plan = route(rows.publishes(spark, {}), rows.routes(spark, ("a", "n")), [ALL], TOPICS, 1)
     text = plan._jdf.queryExecution().executedPlan().toString()
+    assert "lambda" not in text.lower()
     assert "Python" not in text
     assert "ArrowEval" not in text
     assert json.dumps(text).count("BroadcastHashJoin") >= 1
 
 
-@pytest.mark.parametrize("qos", range(3))
-def test_a_record_for_a_share_group_is_golden(spark: SparkSession, qos: int) -> None:
-    record = PublishRecord("a/b", b"p", "c", "gw1", qos, routes=[RouteHit("a/+", "late/é", SHARE)])
-    publishes = rows.publishes(
-        spark,
-        {"key": b"a/b", "value": b"p", "headers": publish_headers(record), "partition": 3, "offset": 12},
-    )
+def test_a_record_for_a_share_group_is_golden(spark: SparkSession) -> None:
     table = rows.routes(spark, {"route_key": "a/b", "kind": SHARE, "node": "g"})
-    found = {row.key: row for row in routed(publishes, table)}
-    assert set(found) == {"$share/g/a/b", "$share/late/é/a/+"}
-    row = found["$share/g/a/b"]
-    assert (row.topic, bytes(row.value)) == ("p.msg.shared", b"p")
-    assert row.headers[-3:] == [("topic", b"a/b"), ("id", b"3:12"), ("filter", b"$share/g/a/b")]
+    records = routed(at_each_qos(spark, RouteHit("a/+", "late/é", SHARE)), table)
+    for qos in range(3):
+        found = {row.key: row for row in from_offset(records, qos)}
+        assert set(found) == {"$share/g/a/b", "$share/late/é/a/+"}
+        row = found["$share/g/a/b"]
+        assert (row.topic, bytes(row.value)) == ("p.msg.shared", b"p")
+        assert row.headers[-3:] == [("topic", b"a/b"), ("id", b"3:%d" % qos), ("filter", b"$share/g/a/b")]
 
 
 def test_a_marker_is_answered_in_each_partition_of_the_log_of_shares(spark: SparkSession) -> None:
@@ -321,7 +324,9 @@ def test_a_marker_is_answered_in_each_partition_of_the_log_of_shares(spark: Spar
 
 
 def test_a_group_whose_key_is_too_long_is_dropped(spark: SparkSession) -> None:
-    table = rows.routes(spark, {"route_key": "t", "kind": SHARE, "node": "g" * 65_520})
-    assert routed(rows.publishes(spark, {"key": b"t"}), table)
-    longer = rows.routes(spark, {"route_key": "t", "kind": SHARE, "node": "g" * 65_530})
-    assert not routed(rows.publishes(spark, {"key": b"t"}), longer)
+    table = rows.routes(
+        spark, *({"route_key": "t", "kind": SHARE, "node": "g" * size} for size in (65_520, 65_530))
+    )
+    assert [way(row) for row in routed(rows.publishes(spark, {"key": b"t"}), table)] == [
+        ("shared", "g" * 65_520, "t")
+    ]

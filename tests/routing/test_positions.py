@@ -37,7 +37,7 @@ def test_a_time_needs_its_zone() -> None:
         LogPosition.parse("2025-11-29T10:00:00")
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_positions_resolve_to_offsets(broker: Broker) -> None:
     name = broker.topics.publishes
     for at_ms in (1_700_000_001_000, 1_700_000_002_000, 1_700_000_003_000):

@@ -7,7 +7,7 @@ from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
 from tests.routing.running import running_router
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 
 
 def wait_for(broker, topic, payload):

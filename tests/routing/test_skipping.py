@@ -20,7 +20,6 @@ def test_probes_and_partitions_without_a_proof_stay(spark):
     assert set(rows) - set(map(tuple, kept.collect())) == {(b"a", 0, 0), (None, 0, 0)}
 
 
-@pytest.mark.live
 @pytest.mark.system
 @pytest.mark.timeout(400)
 def test_a_real_time_task_follows_the_driver(spark, broker, tmp_path):

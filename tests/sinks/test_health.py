@@ -22,6 +22,8 @@ from telemetry.health import Failure
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.stores.servers import eventually
 
+pytestmark = pytest.mark.integration
+
 TOPICS = KafkaTopics()
 
 
@@ -87,7 +89,7 @@ def test_denied_access_ends_the_job_before_spark_starts(cluster, session, capsys
     assert not session.builder.appName.called
 
 
-@pytest.mark.parametrize("fault", ["kill", pytest.param("freeze", marks=pytest.mark.system)])
+@pytest.mark.parametrize("fault", ["kill", pytest.param("freeze", marks=pytest.mark.long)])
 def test_up_reports_a_failure_and_its_recovery_although_a_broker_is_lost(cluster, fault):
     progress, lines = Progress(), queue.SimpleQueue()
 

@@ -27,9 +27,8 @@ def job(log: Log, settings: StoreSettings, place: Path) -> Iterator[subprocess.P
         yield process
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.timeout(400)
-@pytest.mark.system
 def test_a_kill_causes_no_loss_or_duplicates(log: Log, tmp_path: Path) -> None:
     settings = StoreSettings(f"sqlite:///{tmp_path / 'store.db'}", log.topics.prefix)
     with job(log, settings, tmp_path) as process:

@@ -10,7 +10,7 @@ from sinks.log import check_ends, log_ends
 from tests.sinks.log import Log
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_end_offsets(log: Log) -> None:
     log.messages("c", 3)
     ends = log_ends(log.bootstrap, log.topics.persisted)

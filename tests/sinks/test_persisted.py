@@ -25,7 +25,10 @@ from tests.sinks.running import empty, kept_copy, running_sink, store_all, store
 from tests.stores.rows import message, write
 from tests.stores.servers import StoreServer, eventually, running
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
+long_on_sqlite = pytest.mark.parametrize(
+    "server", ["redis", pytest.param("sqlite", marks=pytest.mark.long)], indirect=True
+)
 
 
 @pytest.fixture
@@ -65,6 +68,7 @@ def test_only_unacknowledged_messages_are_stored(
     assert stored(log, store) == log.queued()
 
 
+@long_on_sqlite
 def test_messages_acknowledged_in_the_same_batch_cost_no_writes(
     spark: SparkSession, log: Log, settings: StoreSettings
 ) -> None:
@@ -168,6 +172,7 @@ def test_random_traffic_across_sink_restarts(
     assert stored(log, store) == log.queued()
 
 
+@long_on_sqlite
 def test_the_sink_waits_for_an_unavailable_store(
     spark: SparkSession, log: Log, settings: StoreSettings, server: StoreServer
 ) -> None:
@@ -186,6 +191,7 @@ def test_the_sink_waits_for_an_unavailable_store(
         assert not sink.errors
 
 
+@long_on_sqlite
 def test_an_emptied_store_is_rebuilt_from_the_log(
     spark: SparkSession, log: Log, settings: StoreSettings
 ) -> None:
@@ -205,6 +211,7 @@ def test_an_emptied_store_is_rebuilt_from_the_log(
         assert sink.supervisor.restarts >= 1
 
 
+@long_on_sqlite
 def test_a_restored_store_catches_up(spark: SparkSession, log: Log, settings: StoreSettings) -> None:
     first = log.messages("c", 10)
     log.received("c", first[5])

@@ -66,7 +66,7 @@ def wait_for(holds: Callable[[], bool]) -> None:
         time.sleep(0.05)  # no change notification, so poll
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes, tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/messages.db"
     sink = message_sink(publishes, url)
@@ -85,9 +85,8 @@ def test_confirmed_messages_are_stored(spark: SparkSession, publishes: Publishes
         assert stored(store)[0].client_id == "publisher"
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.timeout(400)
-@pytest.mark.system
 def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/messages.db"
     arguments = [
@@ -119,9 +118,8 @@ def test_a_kill_neither_loses_nor_duplicates_messages(publishes: Publishes, tmp_
         check_all_once(store, publishes)
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.timeout(400)
-@pytest.mark.system
 def test_a_kill_neither_loses_nor_duplicates_statistics(
     kafka: LiveKafka, unique: Callable[[str], str], tmp_path: Path
 ) -> None:

@@ -6,9 +6,12 @@ import subprocess
 import sys
 
 import pyarrow as pa
+import pytest
 
 from contracts.persisted_record import EventKind
 from tests.sinks.persisted.rows import arrow, event, message
+
+pytestmark = pytest.mark.integration
 
 SCRIPT = """
 import sys

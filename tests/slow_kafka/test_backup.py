@@ -14,7 +14,7 @@ from tests.admin.backup.test_on_kafka import subscribed
 from tests.live.device import numbered
 from tests.live.peers import Peer
 
-pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 ROUND_TRIP = 0.5
 SESSIONS = {"lamp": "t", "worker": "$share/g/t"}

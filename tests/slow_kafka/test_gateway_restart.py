@@ -10,7 +10,7 @@ from admin.stack.gateway import LISTENING
 from bench.slowdown import KINDS, Clients
 from bench.stacks import stack_behind_relay
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 ROUND_TRIP = 1.0
 PATIENCE = 180.0

@@ -9,7 +9,7 @@ from admin.demo.replay import deliveries_of
 from bench.relay import KafkaRelay
 from tests.packaging.installation import Installation
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 ROUND_TRIP = 1.0
 MESSAGES, RATE = 12_000, 200

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from stores import Limits, Store, open_store
-from tests.stores.servers import StoreServer, running
+from tests.stores.servers import POSTGRESQL, REDIS_CLUSTER, StoreServer, running
 
 
 class Clock:
@@ -20,7 +20,7 @@ class Clock:
         return self.now
 
 
-@pytest.fixture(scope="session", params=["redis", "cluster", "sqlite", "postgresql"])
+@pytest.fixture(scope="session", params=["redis", REDIS_CLUSTER, "sqlite", POSTGRESQL])
 def server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
     """Each kind of server in turn."""
     with running(request.param) as server:

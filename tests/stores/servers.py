@@ -194,6 +194,12 @@ class MariaDbServer:
             self.process.wait()
 
 
+REDIS_CLUSTER, POSTGRESQL, MARIADB = (
+    pytest.param(kind, marks=pytest.mark.integration) for kind in ("cluster", "postgresql", "mariadb")
+)
+"""The kinds that start slowly or need a system package, as test parameters."""
+
+
 @contextmanager
 def running(kind: str) -> Iterator[StoreServer]:
     """A server of a kind: redis, cluster, sqlite, postgresql or mariadb."""

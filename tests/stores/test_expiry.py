@@ -11,6 +11,7 @@ from stores import Limits, open_store
 from stores.expiry import expires_at_ms
 from stores.redis import RedisStore
 from tests.stores.rows import HEADERS, acked, batch_for, cleared, message, offsets, received, write
+from tests.stores.servers import REDIS_CLUSTER
 
 
 def expiring(offset, clock, seconds, client_id="a"):
@@ -38,6 +39,11 @@ def test_an_expired_message_stays_while_there_is_room_because_it_may_have_been_s
     assert offsets(store) == [0, 1]
 
 
+@pytest.mark.parametrize(
+    "server",
+    ["redis", REDIS_CLUSTER, "sqlite", pytest.param("postgresql", marks=pytest.mark.long)],
+    indirect=True,
+)
 def test_a_queue_agrees_with_a_list(reopen, clock):
     store, rng, queue = reopen(Limits(messages=12, ttl_seconds=100)), random.Random(3), {}
     for offset in range(0, 2_000, 10):

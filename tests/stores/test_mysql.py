@@ -13,6 +13,8 @@ from stores.messages import MessageStore
 from stores.sql_engine import begin_slow, parse_url, server
 from tests.stores.servers import running
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def mariadb():

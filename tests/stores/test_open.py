@@ -20,7 +20,7 @@ from stores.messages import MessageStore
 from stores.open import shown
 from stores.tables import METADATA
 from tests.stores.rows import message, offsets, write
-from tests.stores.servers import PASSWORD, eventually, free_port, running
+from tests.stores.servers import PASSWORD, POSTGRESQL, eventually, free_port, running
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def _opened(url: str) -> Store:
     return found[0]
 
 
-@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+@pytest.mark.parametrize("kind", ["sqlite", POSTGRESQL])
 def test_concurrent_table_creation(kind: str) -> None:
     with running(kind) as server:
         arguments = server.fresh()

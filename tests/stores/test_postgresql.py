@@ -18,6 +18,8 @@ from stores.messages import ArrivedMessage, MessageRange, MessageStore
 from tests.stores.rows import acked, message, offsets, write
 from tests.stores.servers import running
 
+pytestmark = pytest.mark.integration
+
 INCOMPRESSIBLE = random.Random(0).randbytes(30_000).hex()
 COMPRESSIBLE = "ä" * 3_000
 """Too long for a key, yet accepted by the first schema, because PostgreSQL compresses index entries."""

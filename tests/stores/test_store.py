@@ -287,6 +287,7 @@ def counted(store: Store, client_id: str = "a") -> WaitingCounts:
     return found
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["redis", "cluster", "postgresql"])
 def test_a_stopped_server_is_reported_without_its_password(kind: str) -> None:
     with running(kind) as server:

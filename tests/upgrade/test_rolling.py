@@ -29,7 +29,7 @@ from tests.upgrade.sessions import (
     wait_until_stored,
 )
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 SECONDS = 180
 

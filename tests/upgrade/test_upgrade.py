@@ -34,7 +34,7 @@ from tests.upgrade.sessions import (
     wait_until_stored,
 )
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
 async def test_upgrade_from_the_first_release(tmp_path):

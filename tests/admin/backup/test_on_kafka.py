@@ -23,7 +23,7 @@ from tests.live.device import V5, device, numbered
 from tests.live.peers import Peer, eventually
 from tests.nodes import Cluster
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 APPLICATIONS = {"application_clients": "app.*"}
 

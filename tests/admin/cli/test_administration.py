@@ -17,6 +17,8 @@ from admin.errors import UsageError
 from admin.stack.ports import free_ports
 from tests.telemetry.scraping import Scrape
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:

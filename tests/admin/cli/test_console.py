@@ -35,6 +35,7 @@ def test_errors_have_no_control_characters(sluicemq, command):
     assert not {"\x1b", "\x9b", "\r"} & set(result.err)
 
 
+@pytest.mark.integration
 def test_an_ascii_locale_loses_no_character(sluicemq):
     def run(line, stdin=""):
         ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0", "PYTHONIOENCODING": ""}

@@ -20,6 +20,8 @@ from identity.rules import MAX_PATTERNS
 from identity.stored_credentials import StoredCredentials
 from tests.admin.cli.test_imports import stored
 
+pytestmark = pytest.mark.integration
+
 
 def store(sluicemq, many):
     with closing(open_database(sluicemq.url)) as database:

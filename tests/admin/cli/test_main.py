@@ -117,7 +117,7 @@ def test_gateway_without_a_certificate_fails_before_contacting_kafka(
     assert f"{tmp_path}/missing.pem cannot be read (No such file" in capsys.readouterr().err
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_topics(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     prefix = unique("cli")
     shared = ["--kafka", kafka.bootstrap, "--topic-prefix", prefix]

@@ -17,7 +17,7 @@ from tests.live.raw import drain_uplink, raw_connection
 from tests.nodes import cluster, start
 
 __all__ = ["cluster", "start"]
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 USE_ANOTHER_SERVER = 0x9C
 
@@ -112,8 +112,8 @@ async def test_an_edge_is_removed_only_after_its_messages_are_forwarded(start, n
     publisher.client.drop()
     await edge.stop()
     async with asyncio.timeout(90):  # no coordinator has passed on its last report
-        while "is running" in (rejection := (await nodes("remove site")).err):
-            pass
+        while "is running" in (rejection := (await nodes("remove site")).err):  # noqa: ASYNC110
+            await asyncio.sleep(1)
     assert "acknowledged messages that are not forwarded" in rejection
     assert len(topics_of(cluster, ".site")) == 7
 

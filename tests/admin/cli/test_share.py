@@ -80,7 +80,7 @@ def test_topics_are_compared_with_the_database() -> None:
     assert (named.filter, named.difference) == ("a_b", "")
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_create_list_remove(kafka: LiveKafka, unique: Callable[[str], str]) -> None:
     prefix = unique("share")
     where = ["--kafka", kafka.bootstrap, "--topic-prefix", prefix]
@@ -136,7 +136,7 @@ def share(sluicemq: Command, kafka: LiveKafka, unique: Callable[[str], str]) -> 
     return Sharing(sluicemq, kafka, unique("share"))
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_differences_are_listed_and_reconciled(share: Sharing) -> None:
     share("create a/+ --partitions 3")
     share("create a_b --partitions 2")
@@ -160,7 +160,7 @@ def test_differences_are_listed_and_reconciled(share: Sharing) -> None:
     assert share.command("share list", *share.where).out.count("?") == 2
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_create_and_remove_when_kafka_and_database_differ(share: Sharing) -> None:
     share("create a --partitions 3")
     assert "keeps its 3 partitions; --partitions 2 is ignored" in share("create a --partitions 2").err

@@ -220,6 +220,7 @@ def test_live_until_it_is_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
     assert shown_last.endswith("\x1b[?25h\x1b[?1049l")  # the cursor and the screen are restored
 
 
+@pytest.mark.integration
 def test_unreachable_kafka_is_reported_without_a_traceback() -> None:
     command = [
         sys.executable, "-c",

@@ -91,6 +91,7 @@ def test_a_driver_on_kubernetes_uses_the_files_of_its_image(printed):
     assert "PYSPARK_PYTHON" not in line.environment
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("line", ["archive --format delta", "sinks --archive-format=delta", "replay"])
 def test_delta_lake_gets_its_jars(printed, tmp_path, line):
     if line == "replay":
@@ -176,6 +177,7 @@ def test_the_clusters_java_options_are_added_and_its_collector_wins(printed, clu
     assert "spark.driver.extraJavaOptions" not in printed("router --driver-java-options -Db").settings
 
 
+@pytest.mark.integration
 def test_the_settings_that_spark_passes_to_a_job(sluicemq, cluster_defaults):
     cluster_defaults(
         "spark.network.crypto.enabled true",

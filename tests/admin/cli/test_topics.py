@@ -10,7 +10,7 @@ from kafkaio.topics import check_cleanup_policies
 from sluicemq.kafka.errors import KafkaAccessError, KafkaNotReadyError
 from tests.admin.topic_states import as_first_released, wait_for_setting
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture

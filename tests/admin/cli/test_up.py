@@ -22,7 +22,7 @@ import pytest
 from admin.stack.ports import free_ports
 
 pytestmark = [
-    pytest.mark.live,
+    pytest.mark.long,
     pytest.mark.timeout(600),
     pytest.mark.skipif(sys.platform != "linux", reason="looks for processes in /proc"),
 ]

@@ -35,6 +35,8 @@ from kafkaio.records import record_headers
 from kafkaio.topics import partition_count
 from sluicemq.kafka.errors import KafkaNotReadyError
 
+pytestmark = pytest.mark.integration
+
 TIMEOUT = 120.0
 SESSION = SessionRecord(CONNECTED, "gw1", "b", "c1", 60, 5, "DEVICE", 7, is_persistent=True)
 

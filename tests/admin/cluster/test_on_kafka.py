@@ -22,7 +22,7 @@ from tests.admin.cluster.fakes import GATEWAY, ROUTER
 from tests.conftest import LiveKafka
 from tests.live.peers import eventually
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(200)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(200)]
 
 
 @pytest.fixture

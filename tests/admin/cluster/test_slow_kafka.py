@@ -15,7 +15,7 @@ from contracts.publish_record import PublishRecord
 from telemetry.health import Health
 from tests.live.peers import Peer, eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]
 
 ROUND_TRIP = 2.1
 

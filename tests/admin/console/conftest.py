@@ -10,13 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser
 
 from admin.cli.administration import LISTENING
 from identity.database import Database, open_database
 from identity.roles import UserRole
 from identity.users import Users
-from tests.browser import Visitor, running_browser
+from tests.browser import Visitor
 
 PASSWORD = "a-long-password"
 ROOT = Path(__file__).parents[3]
@@ -58,18 +57,11 @@ def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
             database.close()
 
 
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    """Chromium, for the tests of a module."""
-    with running_browser() as browser:
-        yield browser
-
-
 Visit = Callable[..., Visitor]
 
 
 @pytest.fixture
-def visit(browser: Browser, console: Console) -> Iterator[Visit]:
+def visit(browser, console: Console) -> Iterator[Visit]:
     """Opens the console in a browser, logged in with a role, or logged out for None."""
     visitors: list[Visitor] = []
 

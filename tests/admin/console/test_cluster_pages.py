@@ -11,7 +11,7 @@ from bench.browser import TIMEOUT_MS
 from identity.roles import UserRole
 from tests.admin.console.conftest import Visit
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 

@@ -14,7 +14,7 @@ from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import Console, Visit
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 PATHS = [place.path for _, places in MENU for place in places] + ["/client?id=lamp-00", "/node?name=gw1"]

@@ -15,7 +15,7 @@ from identity.roles import UserRole
 from identity.stored_credentials import StoredCredentials
 from tests.admin.console.conftest import PASSWORD, Console, Visit
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 expect.set_options(timeout=TIMEOUT_MS)
 
 
@@ -200,7 +200,6 @@ def test_the_theme_persists(visit: Visit) -> None:
     expect(page.locator("body")).to_have_class(re.compile("body--dark"))
 
 
-@pytest.mark.system
 def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hall/1", common_name="hall"))
@@ -231,7 +230,6 @@ def test_a_name_with_a_slash_through_filters_import_and_removal(visit, console):
     expect(visitor.row("hall/1")).to_be_hidden()
 
 
-@pytest.mark.system
 def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console):
     stored = StoredCredentials(console.database)
     rules = Rules(("(?filter)a/#", "b/.*", "(?deny)a/secret"), ())
@@ -250,7 +248,6 @@ def test_rules_of_all_kinds_are_shown_and_edited_without_markers(visit, console)
     stored.remove("mixed")
 
 
-@pytest.mark.system
 def test_the_withhold_rule_survives_an_edit(visit, console):
     stored = StoredCredentials(console.database)
     stored.add(X509Credentials(name="hub", common_name="hub", rules=Rules((), ("(?filter)a", "(?withhold)"))))

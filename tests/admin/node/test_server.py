@@ -23,7 +23,7 @@ from tests.coordinator.sessions.test_cluster import join
 from tests.live.peers import eventually
 from tests.live.raw import raw_connection
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 _RUN = """
 import sys

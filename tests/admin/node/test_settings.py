@@ -18,7 +18,7 @@ from tests.edge.gateway.delivery.applications.test_on_kafka import application a
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def forget_settings(cluster):

@@ -15,6 +15,8 @@ from admin.stack.child_call import call_in_child
 from identity.database import open_database
 from identity.users import Users
 
+pytestmark = pytest.mark.integration
+
 
 def test_the_supervisor_does_not_load_the_sql_libraries(tmp_path) -> None:
     script = f"""

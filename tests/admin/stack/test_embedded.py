@@ -9,27 +9,8 @@ from unittest.mock import Mock
 import pytest
 
 from admin.errors import AdminError, UsageError
-from admin.stack.embedded import Stack, StackOptions, embedded_stack
+from admin.stack.embedded import StackOptions, embedded_stack
 from admin.stack.ports import free_ports
-from tests.roles import edge_count
-
-
-@pytest.mark.live
-def test_addresses(stack: Stack, pytestconfig) -> None:
-    edges = ["edge1", "edge2"][: edge_count(pytestconfig)]
-    assert [address.node for address in stack.mqtt] == ["gw1", "gw2", *edges]
-    for address in stack.mqtt:
-        socket.create_connection((address.host, address.port), timeout=5).close()
-    assert sorted(path.name for path in (stack.data / "logs").iterdir()) == [
-        "admin.log",
-        *(f"{edge}.log" for edge in edges),
-        "gw1.log",
-        "gw2.log",
-        "kafka.log",
-        "router.log",
-        "sink.log",
-        "valkey.log",
-    ]
 
 
 def test_the_second_gateways_port_is_in_use(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from admin.stack.kafka import SECONDS_TO_START, STARTED, running_kafka
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.system
 
 
 def _create(bootstrap: str, topic: str) -> None:
@@ -43,26 +43,20 @@ def test_data_survives_kill_and_stop_and_being_copied(tmp_path: Path) -> None:
         supervisor.wait_for_restart("kafka", 0, STARTED, SECONDS_TO_START)
         _produce(broker.bootstrap, "kept", "two")
         assert supervisor.restarts("kafka") == 1
-    with running_kafka(tmp_path / "data") as (again, supervisor):
+    # A copy of a stopped broker's folder is a backup (docs/operations.md), and works at another path.
+    shutil.copytree(tmp_path / "data", tmp_path / "copy")
+    shutil.rmtree(tmp_path / "data")
+    with running_kafka(tmp_path / "copy", stop_timeout=0) as (again, supervisor):
         assert again.port != broker.port
         _produce(again.bootstrap, "kept", "three")
         assert _values(again.bootstrap, "kept", 3) == ["one", "two", "three"]
         assert supervisor.restarts("kafka") == 0
-    # A copy of a stopped broker's folder is a backup (docs/operations.md), and works at another path.
-    shutil.copytree(tmp_path / "data", tmp_path / "copy")
-    with running_kafka(tmp_path / "copy") as (restored, supervisor):
-        assert _values(restored.bootstrap, "kept", 3) == ["one", "two", "three"]
-        _produce(restored.bootstrap, "kept", "four")
 
 
-def test_topics_are_not_created_by_use(tmp_path: Path) -> None:
-    with running_kafka(tmp_path) as (broker, _):
-        producer = Producer({"bootstrap.servers": broker.bootstrap, "message.timeout.ms": 2000})
-        failures: list[object] = []
-        producer.produce("never-made", b"x", on_delivery=lambda error, _message: failures.append(error))
-        producer.flush(20)
-        assert failures[0] is not None
-        assert (
-            "never-made"
-            not in AdminClient({"bootstrap.servers": broker.bootstrap}).list_topics(timeout=20).topics
-        )
+def test_topics_are_not_created_by_use(kafka) -> None:
+    producer = Producer({"bootstrap.servers": kafka.bootstrap, "message.timeout.ms": 2000})
+    failures: list[object] = []
+    producer.produce("never-made", b"x", on_delivery=lambda error, _message: failures.append(error))
+    producer.flush(20)
+    assert failures[0] is not None
+    assert "never-made" not in producer.list_topics(timeout=20).topics

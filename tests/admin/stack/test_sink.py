@@ -23,6 +23,8 @@ from stores.historical import StatisticsStore
 from stores.messages import MessageRange, MessageStore
 from tests.sinks.log import Log
 
+pytestmark = pytest.mark.integration
+
 
 def wait_for(holds: Callable[[], bool]) -> None:
     until = time.monotonic() + 150
@@ -50,9 +52,8 @@ def publish_all(stack: Stack, payloads: list[bytes]) -> None:
     publish.multiple(messages, address.host, address.port)  # type: ignore[arg-type]
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.system
 def test_store_and_sinks_restart_after_a_kill(tmp_path: Path) -> None:
     archive, messages = tmp_path / "archive", f"sqlite:///{tmp_path / 'messages.db'}"
     options = StackOptions(

@@ -49,7 +49,7 @@ def test_a_used_data_folder_stays_with_its_cluster_and_prefix(tmp_path, other):
     bind_data_folder(data, "one", "tbmq")
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_a_folder_without_a_binding_belongs_to_its_embedded_broker(tmp_path, kafka):
     data = DataFolder(tmp_path, lock=-1)
     data.kafka.mkdir()
@@ -59,7 +59,7 @@ def test_a_folder_without_a_binding_belongs_to_its_embedded_broker(tmp_path, kaf
         pass
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_existing_partition_counts_are_adopted(kafka, unique):
     names, warnings = KafkaTopics(unique("adopt")), []
     existing = StackKafka(KafkaConnection(kafka.bootstrap), names, TopicOverrides(), is_embedded=False)
@@ -72,7 +72,7 @@ def test_existing_partition_counts_are_adopted(kafka, unique):
         existing.prepare_topics(["gw1"], 4, warnings.append)
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_older_topics_are_upgraded_only_on_the_embedded_broker(kafka, unique):
     names, warnings = KafkaTopics(unique("older")), []
     where = KafkaConnection(kafka.bootstrap), names, TopicOverrides()
@@ -89,7 +89,7 @@ def test_older_topics_are_upgraded_only_on_the_embedded_broker(kafka, unique):
         wait_for_setting(administration, names.persisted, "max.message.bytes", str(6 << 20))
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_an_interrupted_demo_deletes_its_own_topics_only(kafka):
     prefix = random_prefix("demo")
     with topic_administration(kafka.bootstrap) as administration:
@@ -102,6 +102,7 @@ def test_an_interrupted_demo_deletes_its_own_topics_only(kafka):
         wait_until(lambda: administration.admin.names(prefix) == [f"{prefix}x.a"])
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("folders", "flag", "expected"),
     [([], None, 1), ([], 3, 3), (["0", "1", "2", "3"], None, 4), (["0", "1", "2.5f3a-delete"], None, 2)],

@@ -15,7 +15,7 @@ from admin.stack.supervisor import Supervisor
 from admin.stack.valkey import SECONDS_TO_START, STARTED, ValkeyServer
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_data_survives_kill_and_stop(tmp_path: Path) -> None:
     server = ValkeyServer(tmp_path / "valkey", *free_ports(1))
     with Supervisor(tmp_path / "logs") as supervisor:

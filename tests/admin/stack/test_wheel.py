@@ -14,6 +14,8 @@ import pytest
 
 from admin.stack.wheel import SOURCE, build_wheel, packages
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -14,6 +14,8 @@ from bench.environment import Environment
 from bench.soak.samples import append_sample, read_samples
 from bench.up import Up
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def environment(tmp_path, monkeypatch):

@@ -13,7 +13,7 @@ from bench.chaos.roamer import role_changes
 from bench.chaos.run import Chaos
 from bench.chaos.timeline import Timeline
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
 
 OPTIONS = Options(faults=["gateway:stall", "spool:offline-kill", "router:kill"])
 

@@ -16,6 +16,7 @@ def broker(tmp_path_factory):
         yield running
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("pattern", "qos", "rate"), [("clean", 1, 0), ("persistent", 2, 500), ("shared", 1, 0), ("fan-in", 1, 0)]
 )
@@ -27,6 +28,7 @@ async def test_every_message_is_counted_once(broker, pattern, qos, rate):
     assert 0 < measured["p50"] <= measured["p99"]
 
 
+@pytest.mark.integration
 async def test_nats_stores_the_messages_of_persistent_sessions_on_disk(tmp_path):
     with nats(tmp_path) as broker:
         if broker is None:

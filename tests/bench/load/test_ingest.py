@@ -22,7 +22,7 @@ def test_topic_names_per_publisher() -> None:
 async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> None:
     connects: list[Connect] = []
     publishes: list[Publish] = []
-    is_all_there = asyncio.Event()
+    is_all_there, is_closed = asyncio.Event(), asyncio.Event()
     wanted = [60]
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -36,11 +36,12 @@ async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> Non
                 elif isinstance(event, PublishReceived):
                     publishes.append(event.packet)
                     server.confirm_publish(event.packet.packet_id)
-            assert server.state is State.CONNECTED
+            assert server.state is State.CONNECTED or data.endswith(b"\xe0\0")  # DISCONNECT
             writer.write(b"".join(server.data_to_send()))
             if len(publishes) >= wanted[0]:
                 is_all_there.set()
         writer.close()
+        is_closed.set()
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as listening:
         port = listening.sockets[0].getsockname()[1]
@@ -59,6 +60,7 @@ async def test_a_publisher_refills_its_window_when_half_is_acknowledged() -> Non
         publisher.stop()
         await asyncio.wait_for(publisher.settle(), 60)
         publisher.close()
+        await asyncio.wait_for(is_closed.wait(), 60)
     assert publisher.acknowledged == len(publishes)
     assert (connects[0].user_name, connects[0].password) == ("u", b"p")
     assert {packet.topic for packet in publishes} == set(topics_of(load, 0))

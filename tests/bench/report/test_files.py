@@ -5,9 +5,13 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from bench.figures import Bars, Figure, Percentiles, Result, Timeline, at_most
 from bench.report.files import write_files
 from bench.statistics import Sample
+
+pytestmark = pytest.mark.integration
 
 SAMPLES = [Sample(100 + tick / 100, 0.002 + (tick % 100) / 1e5) for tick in range(1_000)]
 

@@ -20,7 +20,7 @@ from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.live.peers import eventually
 from tests.live.raw import raw_connection
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 CLIENTS = list({partition_of(b"device%d" % n, 4): f"device{n}" for n in range(50)}.values())
 """One in each partition."""

@@ -15,6 +15,8 @@ from kafkaio.clients import new_producer
 from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.nodes import Cluster
 
+pytestmark = pytest.mark.integration
+
 TIMEOUT = 120.0
 RECORDS: list[tuple[str, int | EventKind]] = [
     ("a", 0), ("b", 0), ("a", 1), ("b", 2), ("a", EventKind.ACKED), ("b", 2), ("a", 1), ("c", 2), ("b", 3),

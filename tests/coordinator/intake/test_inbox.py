@@ -12,7 +12,7 @@ from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.live.peers import TIMEOUT, Peer, eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 INVALID = [
     (None, "no key", {}),

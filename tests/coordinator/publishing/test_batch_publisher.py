@@ -28,7 +28,7 @@ from kafkaio.records import position_of, record_headers
 from kafkaio.transactions import Transaction
 from tests.nodes import Cluster
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PARTITIONER = TopicPartitioner(DEFAULT_RULES, 3)
 READ = subscriptions_header({0: 3, 1: 4})

@@ -20,7 +20,7 @@ from sluicemq.kafka.timeouts import round_trip
 from tests.coordinator.publishing.test_batch_publisher import batch_publisher, publication, records
 from tests.live.peers import within
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture

@@ -23,6 +23,8 @@ from sluicemq.kafka.errors import OffsetsRewoundError
 from tests.kafkaio.mock_cluster import MockCluster
 from tests.live.peers import Peer, eventually
 
+pytestmark = pytest.mark.integration
+
 TOPICS = KafkaTopics()
 
 
@@ -105,7 +107,6 @@ async def test_a_clock_that_kafka_rejects_is_fatal(brokers):
     assert "NTP" in str(await asyncio.wait_for(fatal, 20))
 
 
-@pytest.mark.live
 @pytest.mark.system
 async def test_the_remedy_after_the_topic_was_recreated(cluster, monkeypatch):
     monkeypatch.setattr("coordinator.coordinator.check_offsets", check_offsets)

@@ -24,12 +24,11 @@ from kafkaio.records import record_headers
 from kafkaio.shared_reader import STATE_SETTINGS, SharedReader
 from telemetry.counters import Counters
 from tests.live.peers import eventually
-from tests.nodes import Cluster
+from tests.nodes import PARTITIONS, Cluster
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 TIMEOUT = 120.0
-PARTITIONS = 4
 
 
 def retained(

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from confluent_kafka import Consumer, Message, TopicPartition
@@ -32,11 +32,9 @@ from kafkaio.offsets import first_ends
 from kafkaio.records import record_headers
 from sluicemq.kafka.timeouts import round_trip
 from tests.live.peers import eventually
+from tests.nodes import Cluster, SharedGateways, Starting
 
-if TYPE_CHECKING:
-    from tests.nodes import Cluster, Starting
-
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.system
 
 V3_1_1, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 in_both_roles = pytest.mark.parametrize("two", ["combined", "edge"], indirect=True)
@@ -68,22 +66,156 @@ def present(client: Client) -> bool:
     return client.connected.result().session_present
 
 
-@pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
-async def test_a_session_survives_alternating_takeovers(
-    two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-) -> None:
-    """Each new connection resumes the session and disconnects the previous one."""
-    name = unique("tk")
-    client = await join(two[0], name, 300)
-    assert not present(client)
-    assert await client.subscribe(Subscription("t", 1)) == (1,)
-    for number in range(1, 21):
-        successor = await join(two[number % 2], name, 300)
-        assert present(successor)
-        assert await client.ended == 0x8E
-        client = successor
-    await client.ping()
-    await client.disconnect()
+class TestOnTwoGateways(SharedGateways):
+    @pytest.mark.mqtt(v5="3.1.2-5 3.1.3-2 3.1.4-3 3.2.2-3")
+    async def test_a_session_survives_alternating_takeovers(
+        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
+    ) -> None:
+        """Each new connection resumes the session and disconnects the previous one."""
+        name = unique("tk")
+        client = await join(two[0], name, 300)
+        assert not present(client)
+        assert await client.subscribe(Subscription("t", 1)) == (1,)
+        for number in range(1, 21):
+            successor = await join(two[number % 2], name, 300)
+            assert present(successor)
+            assert await client.ended == 0x8E
+            client = successor
+        await client.ping()
+        await client.disconnect()
+
+    @pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
+    @pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
+    async def test_a_takeover_does_not_resume_a_non_persistent_session(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        unique: Callable[[str], str],
+        version: ProtocolVersion,
+        expiry: int | None,
+    ) -> None:
+        """A hundred rounds, on one gateway and over two, to hit the race."""
+        for number in range(34):
+            name = unique("tk0")
+            first = await join(two[0], name, expiry, version, clean_start=True)
+            await first.subscribe(Subscription("tk/t", 1))
+            second = await join(two[number % 2], name, 60)
+            assert not present(second)
+            second.drop()
+
+    @pytest.mark.mqtt(v3="3.1.2-4 3.1.2-6 3.1.3-2 3.1.4-3 3.2.2-1 3.2.2-2 3.2.2-3")
+    async def test_a_session_ends_with_a_clean_start(
+        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
+    ) -> None:
+        name = unique("cs")
+        found = []
+        for address, clean in ((two[0], False), (two[1], True), (two[0], False), (two[1], False)):
+            client = await join(address, name, version=V3_1_1, clean_start=clean)
+            found.append(present(client))
+            await client.disconnect()
+        assert found == [False, False, False, True]
+
+    @pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
+    async def test_a_session_expires(
+        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
+    ) -> None:
+        """By the interval from the CONNECT or the DISCONNECT."""
+        name, other = unique("e"), unique("e")
+        for client_id in (name, other):
+            client = await join(two[0], client_id, 2)
+            client.drop()
+            await client.ended
+        client = await join(two[1], other, 0)
+        assert present(client)
+        client.drop()
+        await asyncio.sleep(3.0)  # the expiry itself, and a little
+        assert not present(await join(two[1], name, 0))
+        assert not present(await join(two[0], other, 0))
+
+    async def test_an_abandoned_connect_does_not_block_the_client_id(
+        self, two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
+    ) -> None:
+        name = unique("w")
+        for number in range(10):
+            impatient = asyncio.create_task(join(two[number % 2], name, 60))
+            await asyncio.sleep(0.002 * number)  # the CONNECT is in flight
+            impatient.cancel()
+            with suppress(asyncio.CancelledError, ConnectionLostError):
+                await impatient
+        for _ in range(10):
+            # An abandoned CONNECT that is still in flight can take the session over, but each only once.
+            with suppress(ConnectionLostError):
+                await (await join(two[0], name, 60)).ping()
+                return
+        pytest.fail("every new connection was closed")
+
+    async def test_a_takeover_publishes_the_will_before_the_successors_messages(
+        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
+    ) -> None:
+        """Kafka has the wills and the announcements in turn, whichever gateway the client uses."""
+        name, topic = unique("tv"), unique("st")
+        watch = Watch(cluster)
+        client = None
+        for number in range(21):
+            client = await join(
+                two[number // 2 % 2], name, clean_start=True, version=V3_1_1, will=Will(topic, b"off", 1)
+            )
+            await client.publish(topic, b"on", 1)
+        assert watch.values(topic) == [b"on", b"off"] * 20 + [b"on"]
+
+    @pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8 3.1.3-9")
+    @pytest.mark.parametrize(
+        ("expiry", "delay", "back_at", "clean", "gone_after"),
+        [
+            (600, 5, 0.2, False, None),  # never
+            (600, 2, None, False, 2.0),  # (b) at the delay
+            (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
+            (0, 600, None, False, 0.0),  # (d) it ends at once
+            (2, 600, None, False, 2.0),  # (e) it ends before the delay
+        ],
+    )
+    async def test_will_delay(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        cluster: Cluster,
+        unique: Callable[[str], str],
+        expiry: int,
+        delay: int,
+        back_at: float | None,
+        clean: bool,
+        gone_after: float | None,
+    ) -> None:
+        """A timer that must not publish the will is set to 600 s, longer than the test waits."""
+        name, topic = unique("wd"), unique("wd")
+        watch = Watch(cluster)
+        client = await join(two[0], name, expiry, will=delayed(topic, delay))
+        began_at = time.time()
+        client.drop()
+        await client.ended
+        if back_at is not None:
+            await asyncio.sleep(back_at)
+            back = await join(two[1], name, expiry, clean_start=clean)
+            assert present(back) is not clean
+        if gone_after is None:
+            await asyncio.sleep(delay + 0.8)
+            assert watch.records(topic) == []
+        else:
+            await eventually(lambda: bool(watch.records(topic)), "the will")
+            [(published_at, _)] = watch.records(topic)
+            assert published_at - began_at > gone_after - 0.1
+
+    @pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
+    async def test_a_delayed_will_on_takeover(
+        self, two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
+    ) -> None:
+        """The will is never sent if the session is resumed [MQTT-3.1.3-9]."""
+        watch = Watch(cluster)
+        for expiry, expected in ((0, [b"gone"]), (60, [])):
+            for address in two:
+                name, topic = unique("wt"), unique("wt")
+                await join(two[0], name, expiry, will=delayed(topic, 1))
+                await join(address, name, expiry)
+                await asyncio.sleep(1.5 if expiry else 0.0)
+                assert watch.values(topic) == expected
 
 
 @in_both_roles
@@ -109,53 +241,6 @@ async def test_concurrent_connects_leave_one_connection(
     await last.ping()
 
 
-@pytest.mark.mqtt(v3="3.1.2-6", v5="4.1.0-2")
-@pytest.mark.parametrize(("version", "expiry"), [(V3_1_1, None), (V5, 0), (V5, None)])
-async def test_a_takeover_does_not_resume_a_non_persistent_session(
-    two: tuple[MqttAddress, MqttAddress],
-    unique: Callable[[str], str],
-    version: ProtocolVersion,
-    expiry: int | None,
-) -> None:
-    """A hundred rounds, on one gateway and over two, to hit the race."""
-    for number in range(34):
-        name = unique("tk0")
-        first = await join(two[0], name, expiry, version, clean_start=True)
-        await first.subscribe(Subscription("tk/t", 1))
-        second = await join(two[number % 2], name, 60)
-        assert not present(second)
-        second.drop()
-
-
-@pytest.mark.mqtt(v3="3.1.2-4 3.1.2-6 3.1.3-2 3.1.4-3 3.2.2-1 3.2.2-2 3.2.2-3")
-async def test_a_session_ends_with_a_clean_start(
-    two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-) -> None:
-    name = unique("cs")
-    found = []
-    for address, clean in ((two[0], False), (two[1], True), (two[0], False), (two[1], False)):
-        client = await join(address, name, version=V3_1_1, clean_start=clean)
-        found.append(present(client))
-        await client.disconnect()
-    assert found == [False, False, False, True]
-
-
-@pytest.mark.mqtt(v5="3.1.2-23 4.1.0-2")
-async def test_a_session_expires(two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]) -> None:
-    """By the interval from the CONNECT or the DISCONNECT."""
-    name, other = unique("e"), unique("e")
-    for client_id in (name, other):
-        client = await join(two[0], client_id, 2)
-        client.drop()
-        await client.ended
-    client = await join(two[1], other, 0)
-    assert present(client)
-    client.drop()
-    await asyncio.sleep(3.0)  # the expiry itself, and a little
-    assert not present(await join(two[1], name, 0))
-    assert not present(await join(two[0], other, 0))
-
-
 async def test_a_gateway_without_a_store_offers_no_sessions(
     start: Starting, unique: Callable[[str], str]
 ) -> None:
@@ -165,24 +250,6 @@ async def test_a_gateway_without_a_store_offers_no_sessions(
     assert client.connected.result().properties.session_expiry_interval == 0
     client.drop()
     assert not present(await join(address, name, 60))
-
-
-async def test_an_abandoned_connect_does_not_block_the_client_id(
-    two: tuple[MqttAddress, MqttAddress], unique: Callable[[str], str]
-) -> None:
-    name = unique("w")
-    for number in range(10):
-        impatient = asyncio.create_task(join(two[number % 2], name, 60))
-        await asyncio.sleep(0.002 * number)  # the CONNECT is in flight
-        impatient.cancel()
-        with suppress(asyncio.CancelledError, ConnectionLostError):
-            await impatient
-    for _ in range(10):
-        # An abandoned CONNECT that is still in flight can take the session over, but each only once.
-        with suppress(ConnectionLostError):
-            await (await join(two[0], name, 60)).ping()
-            return
-    pytest.fail("every new connection was closed")
 
 
 async def test_an_earlier_incarnation_does_not_block_the_client_id(
@@ -196,7 +263,8 @@ async def test_an_earlier_incarnation_does_not_block_the_client_id(
     await told(gateway, name, request)
     assert present(await join(address, name, 300))
     elsewhere = unique("old")
-    await told(gateway, elsewhere, request)
+    # Another incarnation: an owner ignores the connects of one that it knows to be lost.
+    await told(gateway, elsewhere, ConnectRequested("gw1", "killed2", "c-old", False, 300, 5, "DEVICE", 0))
     assert present(await join(other, elsewhere, 300))
 
 
@@ -207,80 +275,9 @@ async def told(gateway: Gateway, client_id: str, event: SessionEvent) -> None:
     await durable.wait()
 
 
-async def test_a_takeover_publishes_the_will_before_the_successors_messages(
-    two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-) -> None:
-    """Kafka has the wills and the announcements in turn, whichever gateway the client uses."""
-    name, topic = unique("tv"), unique("st")
-    watch = Watch(cluster)
-    client = None
-    for number in range(21):
-        client = await join(
-            two[number // 2 % 2], name, clean_start=True, version=V3_1_1, will=Will(topic, b"off", 1)
-        )
-        await client.publish(topic, b"on", 1)
-    assert watch.values(topic) == [b"on", b"off"] * 20 + [b"on"]
-
-
 def delayed(topic: str, delay: int) -> Will:
     """A will with a delay."""
     return Will(topic, b"gone", 1, properties=Properties(will_delay_interval=delay))
-
-
-@pytest.mark.mqtt(v5="3.1.2-7 3.1.2-8 3.1.3-9")
-@pytest.mark.parametrize(
-    ("expiry", "delay", "back_at", "clean", "gone_after"),
-    [
-        (600, 5, 0.2, False, None),  # never
-        (600, 2, None, False, 2.0),  # (b) at the delay
-        (600, 600, 1.0, True, 1.0),  # (c) the session ends when the client comes back
-        (0, 600, None, False, 0.0),  # (d) it ends at once
-        (2, 600, None, False, 2.0),  # (e) it ends before the delay
-    ],
-)
-async def test_will_delay(
-    two: tuple[MqttAddress, MqttAddress],
-    cluster: Cluster,
-    unique: Callable[[str], str],
-    expiry: int,
-    delay: int,
-    back_at: float | None,
-    clean: bool,
-    gone_after: float | None,
-) -> None:
-    """A timer that must not publish the will is set to 600 s, longer than the test waits."""
-    name, topic = unique("wd"), unique("wd")
-    watch = Watch(cluster)
-    client = await join(two[0], name, expiry, will=delayed(topic, delay))
-    began_at = time.time()
-    client.drop()
-    await client.ended
-    if back_at is not None:
-        await asyncio.sleep(back_at)
-        back = await join(two[1], name, expiry, clean_start=clean)
-        assert present(back) is not clean
-    if gone_after is None:
-        await asyncio.sleep(delay + 0.8)
-        assert watch.records(topic) == []
-    else:
-        await eventually(lambda: bool(watch.records(topic)), "the will")
-        [(published_at, _)] = watch.records(topic)
-        assert published_at - began_at > gone_after - 0.1
-
-
-@pytest.mark.mqtt(v5="3.1.2-8 3.1.3-9")
-async def test_a_delayed_will_on_takeover(
-    two: tuple[MqttAddress, MqttAddress], cluster: Cluster, unique: Callable[[str], str]
-) -> None:
-    """The will is never sent if the session is resumed [MQTT-3.1.3-9]."""
-    watch = Watch(cluster)
-    for expiry, expected in ((0, [b"gone"]), (60, [])):
-        for address in two:
-            name, topic = unique("wt"), unique("wt")
-            await join(two[0], name, expiry, will=delayed(topic, 1))
-            await join(address, name, expiry)
-            await asyncio.sleep(1.5 if expiry else 0.0)
-            assert watch.values(topic) == expected
 
 
 def killed(connection: str, topic: str, expiry: int = 0, **will: Any) -> ConnectRequested:

@@ -9,7 +9,7 @@ from edge.mqtt.packets import Will
 from tests.coordinator.sessions.test_cluster import Watch, join, present
 from tests.live.peers import eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from tests.coordinator.publishing.test_batch_publisher import records
 from tests.coordinator.sessions.test_cluster import Durable, join, present
 from tests.live.peers import eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 HELD = b"Zq7#Xv9~K"  # no part of it repeats, so that it survives compression
 

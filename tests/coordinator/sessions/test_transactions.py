@@ -31,6 +31,8 @@ from kafkaio.transactions import fencing_producer
 from tests.kafkaio.groups.batches import batch_on
 from tests.kafkaio.mock_cluster import MockCluster
 
+pytestmark = pytest.mark.integration
+
 MEMBER, ALONE = Subscription("$share/g/a", 1), Subscription("b", 1)
 EFFECTS: list[Effect] = [
     Subscribe("id", "gw1", MEMBER),

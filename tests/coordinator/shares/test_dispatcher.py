@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from confluent_kafka import Producer
@@ -19,19 +20,19 @@ from edge.mqtt.properties import Properties
 from edge.mqtt.protocol import ProtocolVersion
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.raw import Raw, raw_connection
+from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 
-if TYPE_CHECKING:
-    from tests.nodes import Cluster, Starting
-
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.system
 
 GROUP = "$share/g/t"
+_numbers = itertools.count()
 
 
 class Router:
     """Writes messages for the group, numbered by source offset; may repeat itself."""
 
     def __init__(self, cluster: Cluster) -> None:
+        self.group = GROUP
         self._topic = cluster.topics.shares
         self._producer = Producer({"bootstrap.servers": cluster.kafka, "partitioner": "murmur2_random"})
         self.written = 0
@@ -50,9 +51,9 @@ class Router:
     def repeat(self, numbers: range, qos: int = 1) -> None:
         for number in numbers:
             headers: list[tuple[str, str | bytes | None]] = [
-                ("qos", b"%d" % qos), ("topic", b"t"), ("id", b"0:%d" % number), ("filter", GROUP.encode())
+                ("qos", b"%d" % qos), ("topic", b"t"), ("id", b"0:%d" % number), ("filter", self.group.encode())
             ]  # fmt: skip
-            self._producer.produce(self._topic, b"%d" % number, GROUP.encode(), headers=headers)
+            self._producer.produce(self._topic, b"%d" % number, self.group.encode(), headers=headers)
         assert not self._producer.flush(120)
 
 
@@ -70,8 +71,8 @@ class Member:
         [packet] = read_all([await self.raw.packet()], self.raw.version)
         return packet
 
-    async def subscribe(self, qos: int = 2) -> None:
-        self.raw.send(Subscribe(1, (Subscription(GROUP, qos),)))
+    async def subscribe(self, group: str = GROUP, qos: int = 2) -> None:
+        self.raw.send(Subscribe(1, (Subscription(group, qos),)))
         assert await self.next() == SubAck(1, (qos,))
 
     async def serve(self) -> None:
@@ -96,7 +97,8 @@ class Member:
 class Members:
     """Connects members and collects their messages."""
 
-    def __init__(self) -> None:
+    def __init__(self, group: str = GROUP) -> None:
+        self._group = group
         self.came: asyncio.Queue[str] = asyncio.Queue()
 
     @asynccontextmanager
@@ -106,7 +108,7 @@ class Members:
         async with raw_connection(at, version, client_id, clean_start=False, properties=asked) as raw:
             member = Member(raw, self.came)
             if not raw.connack[2] & 1:
-                await member.subscribe()
+                await member.subscribe(self._group)
             member.serving = asyncio.create_task(member.serve())
             try:
                 yield member
@@ -121,99 +123,124 @@ class Members:
 
 @pytest.fixture
 def router(cluster: Cluster) -> Router:
-    return Router(cluster)
+    """For a new group. Its source offsets follow those of earlier tests."""
+    router, number = Router(cluster), next(_numbers)
+    router.group, router.written = f"$share/g{number}/t", 1_000 * number
+    return router
 
 
-@pytest.fixture
-async def two(start: Starting) -> tuple[MqttAddress, MqttAddress]:
-    (_, one), (_, other) = await asyncio.gather(start("gw1"), start("gw2"))
-    return one, other
+class TestOnTwoGateways(SharedGateways):
+    @pytest.mark.parametrize("qos", range(3))
+    @pytest.mark.parametrize("persistent", [True, False])
+    async def test_each_message_goes_to_one_member(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        router: Router,
+        unique: Callable[[str], str],
+        persistent: bool,
+        qos: int,
+    ) -> None:
+        members = Members(router.group)
+        async with (
+            members.member(two[0], unique("a"), persistent) as a,
+            members.member(two[1], unique("b"), persistent) as b,
+            members.member(two[1], unique("c"), persistent) as c,
+        ):
+            sent = router.write(100, qos)
+            router.repeat(range(int(sent[0]), int(sent[50])), qos)
+            sent += router.write(50, qos)
+            assert sorted(await members.take(150), key=int) == sent
+            assert members.came.empty()
+            for member in (a, b, c):
+                assert member.payloads == sorted(member.payloads, key=int)
+                assert 45 <= len(member.payloads) <= 55
 
+    async def test_messages_wait_for_offline_members(
+        self, two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
+    ) -> None:
+        """The test stands in for the router."""
+        members, a, b = Members(router.group), unique("a"), unique("b")
+        async with members.member(two[0], a) as one, members.member(two[1], b) as other:
+            both = router.write(100)
+            assert sorted(await members.take(100), key=int) == both
+            await one.leave()
+            alone = router.write(100)
+            assert await members.take(100) == alone
+            await other.leave()
+        parked = router.write(50)
+        async with members.member(two[0], b) as back:
+            assert await members.take(50) == parked
+            live = router.write(10)
+            assert await members.take(10) == live
+            await back.leave()
+        async with members.member(two[1], b):
+            live = router.write(5)
+            assert await members.take(5) == live
 
-@pytest.mark.parametrize("qos", range(3))
-@pytest.mark.parametrize("persistent", [True, False])
-async def test_each_message_goes_to_one_member(
-    two: tuple[MqttAddress, MqttAddress],
-    router: Router,
-    unique: Callable[[str], str],
-    persistent: bool,
-    qos: int,
-) -> None:
-    members = Members()
-    async with (
-        members.member(two[0], unique("a"), persistent) as a,
-        members.member(two[1], unique("b"), persistent) as b,
-        members.member(two[1], unique("c"), persistent) as c,
-    ):
-        sent = router.write(100, qos)
-        router.repeat(range(50), qos)
-        sent += router.write(50, qos)
-        assert sorted(await members.take(150), key=int) == sent
-        assert members.came.empty()
-        for member in (a, b, c):
-            assert member.payloads == sorted(member.payloads, key=int)
-            assert 45 <= len(member.payloads) <= 55
-
-
-async def test_messages_wait_for_offline_members(
-    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str]
-) -> None:
-    """The test stands in for the router."""
-    members, a, b = Members(), unique("a"), unique("b")
-    async with members.member(two[0], a) as one, members.member(two[1], b) as other:
-        both = router.write(100)
-        assert sorted(await members.take(100), key=int) == both
-        await one.leave()
-        alone = router.write(100)
-        assert await members.take(100) == alone
-        await other.leave()
-    parked = router.write(50)
-    async with members.member(two[0], b) as back:
-        assert await members.take(50) == parked
-        live = router.write(10)
-        assert await members.take(10) == live
-        await back.leave()
-    async with members.member(two[1], b):
-        live = router.write(5)
-        assert await members.take(5) == live
-
-
-@pytest.mark.parametrize("persistent", [True, False])
-async def test_unacknowledged_messages_go_to_another_member(
-    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], persistent: bool
-) -> None:
-    members, a = Members(), unique("a")
-    async with members.member(two[0], a, persistent) as one:
-        one.is_acknowledging = False
-        sent = router.write(20)
-        assert await members.take(20) == sent
-        async with members.member(two[1], unique("b")) as other:
-            await one.leave(expiry=0)
+    @pytest.mark.parametrize("persistent", [True, False])
+    async def test_unacknowledged_messages_go_to_another_member(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        router: Router,
+        unique: Callable[[str], str],
+        persistent: bool,
+    ) -> None:
+        members, a = Members(router.group), unique("a")
+        async with members.member(two[0], a, persistent) as one:
+            one.is_acknowledging = False
+            sent = router.write(20)
             assert await members.take(20) == sent
-            assert other.payloads == sent
+            async with members.member(two[1], unique("b")) as other:
+                await one.leave(expiry=0)
+                assert await members.take(20) == sent
+                assert other.payloads == sent
 
+    @pytest.mark.mqtt(v5="4.8.2-5")
+    @pytest.mark.parametrize("persistent", [True, False])
+    async def test_qos_2_that_was_sent_goes_to_nobody_else(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        router: Router,
+        unique: Callable[[str], str],
+        persistent: bool,
+    ) -> None:
+        """Whether its PUBREC came or not [MQTT-4.8.2-5]."""
+        members, a = Members(router.group), unique("a")
+        async with members.member(two[0], a, persistent) as one:
+            one.is_acknowledging = False
+            sent = router.write(5, 2)
+            assert await members.take(5) == sent
+            async with members.member(two[1], unique("b")):
+                await one.leave(expiry=0)
+                more = router.write(5, 2)
+                assert await members.take(5) == more
 
-@pytest.mark.mqtt(v5="4.8.2-5")
-@pytest.mark.parametrize("persistent", [True, False])
-async def test_qos_2_that_was_sent_goes_to_nobody_else(
-    two: tuple[MqttAddress, MqttAddress], router: Router, unique: Callable[[str], str], persistent: bool
-) -> None:
-    """Whether its PUBREC came or not [MQTT-4.8.2-5]."""
-    members, a = Members(), unique("a")
-    async with members.member(two[0], a, persistent) as one:
-        one.is_acknowledging = False
-        sent = router.write(5, 2)
-        assert await members.take(5) == sent
-        async with members.member(two[1], unique("b")):
-            await one.leave(expiry=0)
-            more = router.write(5, 2)
+    async def test_a_stalled_gateway_cannot_remove_a_member(
+        self,
+        two: tuple[MqttAddress, MqttAddress],
+        router: Router,
+        cluster: Cluster,
+        unique: Callable[[str], str],
+    ) -> None:
+        members, name = Members(router.group), unique("a")
+        stale = SubscriptionRecord(
+            name, "t", "gw1", 2, router.group.split("/")[1], kind=DEVICE_KIND, online=False
+        )
+        async with members.member(two[1], name):
+            first = router.write(5)
+            assert await members.take(5) == first
+            place = subscription_partition(router.group, PARTITIONS)
+            router.produce(
+                cluster.topics.subscriptions, encode_key(name, router.group), encode_value(stale), place
+            )
+            more = router.write(5)
             assert await members.take(5) == more
 
 
 async def test_another_dispatcher_takes_over(
     start: Starting, router: Router, unique: Callable[[str], str]
 ) -> None:
-    members = Members()
+    members = Members(router.group)
     gateways: tuple[tuple[Gateway, MqttAddress], ...] = await asyncio.gather(start("gw1"), start("gw2"))
     async with members.member(gateways[1][1], unique("a"), persistent=False):
         first = router.write(100, 2)
@@ -221,17 +248,3 @@ async def test_another_dispatcher_takes_over(
         await asyncio.to_thread(gateways[0][0].coordinator.sessions.dispatcher.stop)
         more = router.write(100, 2)
         assert await members.take(100) == more
-
-
-async def test_a_stalled_gateway_cannot_remove_a_member(
-    two: tuple[MqttAddress, MqttAddress], router: Router, cluster: Cluster, unique: Callable[[str], str]
-) -> None:
-    members, name = Members(), unique("a")
-    stale = SubscriptionRecord(name, "t", "gw1", 2, "g", kind=DEVICE_KIND, online=False)
-    async with members.member(two[1], name):
-        first = router.write(5)
-        assert await members.take(5) == first
-        place = subscription_partition(GROUP, 2)
-        router.produce(cluster.topics.subscriptions, encode_key(name, GROUP), encode_value(stale), place)
-        more = router.write(5)
-        assert await members.take(5) == more

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from tests.nodes import Cluster
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 class Setting:

@@ -22,6 +22,8 @@ from tests.docs.deployment.product import (
     gateway_variables,
 )
 
+pytestmark = pytest.mark.system
+
 ROOT = DEPLOY.parents[1]
 FILE = DEPLOY / "compose.yaml"
 EXAMPLE = DEPLOY / "compose.env.example"

@@ -21,6 +21,8 @@ from tests.docs.deployment.product import (
     gateway_variables,
 )
 
+pytestmark = pytest.mark.system
+
 ROOT = DEPLOY.parents[1]
 EXTRAS = {"gateway": {"postgresql"}, "admin": {"admin", "postgresql"}, "spark": {"spark", "postgresql"}}
 

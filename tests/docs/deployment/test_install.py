@@ -15,6 +15,8 @@ from admin.stack.submission import Job
 from admin.stack.wheel import build_wheel
 from tests.docs.deployment.product import DEPLOY
 
+pytestmark = pytest.mark.system
+
 SCRIPT = DEPLOY / "install.sh"
 
 

@@ -17,6 +17,8 @@ from routing.supervision.role import HAND_OVER_SECONDS
 from telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import DEPLOY, JOBS, METRICS_PORT, admin_port, check_command, gateway_ports
 
+pytestmark = pytest.mark.system
+
 FOLDER = DEPLOY / "kubernetes"
 FOR_CLUSTER_MODE = {"driver-template.yaml"}
 CLUSTER_CHECKS = {

@@ -13,6 +13,8 @@ import pytest
 from telemetry.settings import LISTEN_VARIABLE
 from tests.docs.deployment.product import DEPLOY, JOBS, admin_port, check_command, gateway_ports
 
+pytestmark = pytest.mark.system
+
 FOLDER = DEPLOY / "systemd"
 UNITS = sorted(FOLDER.glob("*.service"))
 HARDENING = FOLDER / "sluicemq-.service.d" / "hardening.conf"

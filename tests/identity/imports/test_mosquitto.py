@@ -83,6 +83,7 @@ def assert_password_is_kept(repository, passwords):
     assert isinstance(provider.authenticate("c", "anna", b"wrong"), Failure)
 
 
+@pytest.mark.integration
 @needs_mosquitto
 @pytest.mark.parametrize(("algorithm", "prefix"), [("sha512", "anna:$6$"), ("sha512-pbkdf2", "anna:$7$")])
 def test_devices_keep_their_passwords(repository, tmp_path, algorithm, prefix):
@@ -158,6 +159,7 @@ def assert_decisions_equal(repository, folder, acl, users, topics):
     return count
 
 
+@pytest.mark.integration
 @needs_mosquitto
 def test_decisions_equal_those_of_mosquitto(repository, tmp_path):
     import_mosquitto(repository, password_file(tmp_path, ["admin", "anna", "unlisted"]), ACL)
@@ -176,6 +178,7 @@ def random_acl(rng):
     return "\n".join([*lines("topic"), *sections, *lines("pattern", "%u", "%c"), *everything, ""])
 
 
+@pytest.mark.integration
 @needs_mosquitto
 def test_random_files_mean_what_they_mean_to_mosquitto(repository, tmp_path):
     """Each import replaces the previous one. Only anna has a password."""

@@ -6,12 +6,15 @@ from pathlib import Path
 
 import bcrypt
 import psycopg
+import pytest
 
 from identity.answers import Rules, Success
 from identity.basic import BasicProvider
 from identity.imports.credentials_file import import_credentials
 from identity.stored_credentials import StoredCredentials
 from tests.stores.servers import running
+
+pytestmark = pytest.mark.integration
 
 PAGE = Path(__file__).parents[3] / "docs/tbmq.md"
 TABLE = "mqtt_client_credentials (name text, client_type text, credentials_type text, credentials_value text)"

@@ -22,7 +22,7 @@ from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.live.peers import eventually
 from tests.new_topics import await_leaders
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 class Collector(GroupRole):

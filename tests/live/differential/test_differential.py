@@ -19,6 +19,8 @@ from tests.live.differential.scenarios import SCENARIOS, scenario
 from tests.live.differential.script import Script, Step, jobs_topic
 from tests.new_topics import await_leaders
 
+pytestmark = pytest.mark.integration
+
 CONCURRENT_SCRIPTS = 8
 TIMEOUT = float(os.environ.get("DIFFERENTIAL_TIMEOUT", Broker.step_timeout))
 
@@ -75,7 +77,6 @@ def differences(start_mosquitto, unique):
     return compare
 
 
-@pytest.mark.live
 @for_each_batch
 @pytest.mark.roles("combined+edge")
 async def test_sluicemq_behaves_like_mosquitto(differences, stack, gw1, gw2, seeds):
@@ -84,7 +85,6 @@ async def test_sluicemq_behaves_like_mosquitto(differences, stack, gw1, gw2, see
         pytest.fail(report, pytrace=False)
 
 
-@pytest.mark.live
 @pytest.mark.roles("combined+edge")
 async def test_scenarios_end_as_on_mosquitto(scenarios, start_mosquitto, stack, gw1, gw2):
     reference = start_mosquitto("Mosquitto")

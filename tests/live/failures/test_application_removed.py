@@ -16,7 +16,7 @@ from tests.live.conftest import Connecting
 from tests.live.device import device, numbered, publish_all
 from tests.live.peers import eventually
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 
 async def test_removing_an_application_does_not_affect_other_subscribers(

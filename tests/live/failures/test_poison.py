@@ -19,7 +19,7 @@ from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS, SECONDS_TO_COME_BACK
 from tests.live.peers import Peer, eventually
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 TOPICS = KafkaTopics()
 

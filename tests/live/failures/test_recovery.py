@@ -18,7 +18,7 @@ from tests.live.failures.scenarios import (
     wills,
 )
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 
 @pytest.mark.usefixtures("loses_a_gateway")

@@ -12,7 +12,7 @@ from tests.live.conftest import Connecting
 from tests.live.failures.conftest import PARTITIONS
 from tests.live.peers import eventually, sibling, within
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(360, func_only=True)]
 
 TIMEOUT = 150.0
 NEW_TABLES = 2

@@ -17,7 +17,7 @@ from tests.live.failures.conftest import SECONDS_TO_COME_BACK
 from tests.live.failures.scenarios.traffic import numbers
 from tests.live.peers import Peer, within
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(360, func_only=True)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(360, func_only=True)]
 
 MEBIBYTE = 1 << 20
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
+import random
+
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F  # noqa: N812
 
@@ -16,16 +16,7 @@ from routing.columns.candidates import (
 )
 from sluicemq.formats.topics import Shape, candidate_keys, matches, shape_of
 
-level = st.sampled_from(["", "a", "b", "€", "$x", "a b", "\\", "x" * 40])
-topic = st.lists(level, min_size=1, max_size=5).map("/".join).filter(bool)
-filters = st.builds(
-    lambda levels, tail: "/".join([*levels, "#"] if tail else levels),
-    st.lists(st.one_of(level, st.just("+")), min_size=1, max_size=5),
-    st.booleans(),
-)
-ONE_DATAFRAME = settings(
-    max_examples=8, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
-)
+LEVELS = ["", "a", "b", "€", "$x", "a b", "\\", "x" * 40]
 
 
 def spark_keys(spark: SparkSession, topics: list[str], shapes: list[Shape], compiled: bool) -> list[set[str]]:
@@ -41,12 +32,16 @@ def spark_keys(spark: SparkSession, topics: list[str], shapes: list[Shape], comp
     return [set(found[i]) for i in range(len(topics))]
 
 
-@ONE_DATAFRAME
-@given(st.lists(topic, min_size=1, max_size=40), st.lists(filters, min_size=1, max_size=12))
-def test_columns_agree_with_the_oracle(spark: SparkSession, topics: list[str], wanted: list[str]) -> None:
+def test_columns_agree_with_the_oracle(spark: SparkSession) -> None:
+    """Planning costs far more than rows do, so all cases are in one DataFrame."""
+    rng = random.Random(1)
+
+    def joined(levels):
+        return "/".join(rng.choices(levels, k=rng.randint(1, 5)))
+
+    topics = list(filter(None, (joined(LEVELS) for _ in range(500))))
+    wanted = ["#", *(joined([*LEVELS, *"+" * 6]) + rng.choice(["", "/#"]) for _ in range(50))]
     shapes = sorted({shape for f in wanted if (shape := shape_of(f))}, key=lambda shape: shape.text)
-    if not shapes:
-        shapes = [Shape(0, (), True)]
     expected = [set(list(candidate_keys(t, shapes))[1:]) for t in topics]
     for compiled in (True, False):
         assert spark_keys(spark, topics, shapes, compiled) == expected

@@ -10,7 +10,7 @@ import pytest
 from routing.hooks.check import effects, recent_records
 from tests.routing.hooks.test_hooks import hooks, rule, sql
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.long
 
 HOOKS = sql(
     "SELECT if(topic = 'a/loud', upper(string(payload)), string(payload)) AS payload FROM messages"
@@ -59,7 +59,6 @@ def test_a_failing_hook_is_named(spark, broker, tmp_path):
     assert message["routed"] is None
 
 
-@pytest.mark.system
 @pytest.mark.usefixtures("traffic")
 def test_the_command(broker, tmp_path):
     file = tmp_path / "hooks.toml"

@@ -17,6 +17,8 @@ from routing.hooks.hooks import Hooks
 from tests.routing import rows
 from tests.routing.hooks.test_hooks import csv_lookup, here, publishes, routed, rule, sql, told
 
+pytestmark = pytest.mark.integration
+
 __all__ = ["here"]
 
 ALARM = (
@@ -155,6 +157,7 @@ SAMPLES = (
 )
 
 
+@pytest.mark.long
 @settings(
     max_examples=2, phases=[Phase.generate], suppress_health_check=[HealthCheck.function_scoped_fixture]
 )

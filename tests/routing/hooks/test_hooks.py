@@ -7,13 +7,12 @@ import sys
 import uuid
 from collections.abc import Callable
 from datetime import datetime
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 from chispa import assert_df_equality
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F  # noqa: N812 - the alias that everybody knows
 
@@ -160,7 +159,10 @@ def devices(spark: SparkSession) -> DataFrame:
     return spark.createDataFrame([("d1", "north"), ("d2", "south")], "device string, site string")
 
 
-@pytest.mark.parametrize("lookup", [csv_lookup, parquet_lookup, jdbc_lookup])
+@pytest.mark.parametrize(
+    "lookup",
+    [csv_lookup, *(pytest.param(one, marks=pytest.mark.long) for one in (parquet_lookup, jdbc_lookup))],
+)
 def test_a_lookup_enriches(
     spark: SparkSession, tmp_path: Path, lookup: Callable[[SparkSession, Path], str]
 ) -> None:
@@ -290,18 +292,12 @@ def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tm
     ]  # fmt: skip
 
 
-level = st.sampled_from(["", "a", "b"])
-topic = st.lists(level, min_size=1, max_size=4).map("/".join).filter(bool)
-topic_filter = st.builds(
-    lambda levels, tail: "/".join([*levels, "#"] if tail else levels),
-    st.lists(st.one_of(level, st.just("+")), max_size=4),
-    st.booleans(),
-).filter(bool)
+def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
+    def joined(*levels):
+        return ["/".join(one) for depth in (1, 2, 3) for one in product(levels, repeat=depth)]
 
-
-@settings(max_examples=4, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-@given(st.lists(st.tuples(topic, topic_filter), min_size=1, max_size=60))
-def test_matching_agrees_with_the_oracle(spark: SparkSession, pairs: list[tuple[str, str]]) -> None:
+    filters = ["#", *(start + end for start in joined("", "a", "b", "+") for end in ("", "/#"))]
+    pairs = list(filter(all, product(joined("", "a", "b"), filters)))
     table = spark.createDataFrame(
         [(t, [(f, "node", "n")]) for t, f in pairs], f"topic string, hits {ROUTES_DDL}"
     )

@@ -13,6 +13,8 @@ from contracts.routed_record import decode_route
 from tests.routing.broker import Broker, Taken
 from tests.routing.running import running_router
 
+pytestmark = pytest.mark.long
+
 DOCS = Path(__file__).parents[3] / "docs" / "hooks.md"
 
 
@@ -30,7 +32,6 @@ def configured(folder: Path) -> Path:
     return file
 
 
-@pytest.mark.live
 @pytest.mark.timeout(400)
 def test_hooks_over_rollovers_and_a_restart(spark: SparkSession, broker: Broker, tmp_path: Path) -> None:
     """Derived messages arrive once and in order, despite overlapping generations and a restart."""

@@ -14,6 +14,8 @@ from routing.errors import HooksError
 from routing.hooks.configuration import read_configuration
 from routing.hooks.hooks import Hooks
 
+pytestmark = pytest.mark.integration
+
 
 def in_python(messages: DataFrame) -> DataFrame:
     return messages.withColumn("topic", F.udf(lambda topic: topic, "string")("topic"))

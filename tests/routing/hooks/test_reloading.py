@@ -15,6 +15,8 @@ from tests.routing.hooks.test_hooks import TOPICS, publishes, rule, sql
 from tests.routing.running import running_router
 from tests.stores.servers import eventually
 
+pytestmark = pytest.mark.long
+
 
 def version(name, more=""):
     text = sql("SELECT concat('NAME/', topic) AS topic FROM messages")
@@ -110,8 +112,6 @@ def test_an_edit_may_remove_a_lookup_with_its_file(spark, file, watched, tmp_pat
     assert topics(spark, watched.for_plan(plan(0, 5)), 1) == ["b/t", "b-rule"]
 
 
-@pytest.mark.live
-@pytest.mark.system
 def test_a_running_router_switches_at_one_message(spark, broker, file, tmp_path):
     """No message is routed under both versions, so no consumer can see a duplicate or miss one."""
     broker.create_nodes("n1")

@@ -6,7 +6,6 @@ import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from pyspark.sql import functions as F  # noqa: N812
 
 import sluicemq.spark as mqtt
 from contracts.publish_record import MessageProperties, PublishRecord
@@ -14,7 +13,7 @@ from routing.messages.writer import BatchInboxWriter
 from sluicemq.spark.publishing import encode_messages
 from tests.library.messages import COLUMNS, inbox, publish
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 NOW = {"availableNow": True}
 
@@ -62,14 +61,16 @@ INVALID = [
 def test_both_writers_reject_the_same_rows(spark):
     rows = [{"topic": "t", "payload": ""} | fields for fields, _ in INVALID]
     rows.append({"topic": "$delayed/5/t", "payload": ""})
-    table = spark.createDataFrame([row | {"n": n} for n, row in enumerate(rows)], f"{COLUMNS}, n int").cache()
+    # One plan, with a partition for each row.
+    table = spark.createDataFrame(spark.sparkContext.parallelize(rows, len(rows)), COLUMNS)
+    encoded = encode_messages(table, 0, False, 100_000).rdd
     python = BatchInboxWriter("", "", {}, 100_000, 0, False)
     for number, (_, reason) in enumerate(INVALID):
         with pytest.raises(Exception, match=re.escape(reason)):
-            encode_messages(table.where(F.col("n") == number), 0, False, 100_000).collect()
+            spark.sparkContext.runJob(encoded, list, [number])
         with pytest.raises(ValueError, match=re.escape(reason)):
             python._encode(rows[number])
-    (valid,) = encode_messages(table.where(F.col("n") == len(INVALID)), 0, False, 100_000).collect()
+    (valid,) = spark.sparkContext.runJob(encoded, list, [len(INVALID)])
     assert valid.key.encode() == python._encode(rows[-1])[0] == b"$delayed/5/t"
 
 

@@ -57,7 +57,7 @@ ROME = {("city/rome", "city/#", "node", "n1", "table", "d1", 0)}
 IN_BAND = {("city/rome", "city/rome", "node", "n2", "in-band", None, None)}
 
 
-@pytest.mark.live
+@pytest.mark.long
 def test_explain_lists_receivers_and_their_routes(replay: Replay, broker: Broker) -> None:
     records, table = replay.messages(), replay.table()
     assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
@@ -71,7 +71,7 @@ def test_explain_lists_receivers_and_their_routes(replay: Replay, broker: Broker
     assert who(replay.explain(records, table)) == OSLO | ROME | IN_BAND
 
 
-@pytest.mark.live
+@pytest.mark.integration
 def test_what_if_changes_alter_the_receivers(replay: Replay) -> None:
     records = replay.messages()
     changed = replay.table(
@@ -104,7 +104,7 @@ def request(broker: Broker, into: str, **others: Any) -> ReplayRequest:
     return ReplayRequest(broker.bootstrap, broker.topics.prefix, into, **whole)
 
 
-@pytest.mark.live
+@pytest.mark.long
 def test_an_interrupted_replay_into_kafka_resumes(
     replay: Replay,
     broker: Broker,
@@ -147,7 +147,7 @@ def _fail(*_: object) -> None:
     raise InterruptedError
 
 
-@pytest.mark.live
+@pytest.mark.long
 def test_an_archive_is_replayed_in_order(
     replay: Replay, broker: Broker, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
@@ -175,7 +175,7 @@ def test_an_archive_is_replayed_in_order(
     assert all(offsets == sorted(offsets) for offsets in places.values())
 
 
-@pytest.mark.live
+@pytest.mark.long
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("replay")
 def test_the_command_prints_receivers(broker: Broker, tmp_path: Path) -> None:

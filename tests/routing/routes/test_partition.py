@@ -24,7 +24,7 @@ from tests.conftest import LiveKafka
 from tests.new_topics import await_empty
 from tests.routing.broker import Broker
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 TIMEOUT = 60  # seconds for Kafka, on a machine that is busy with other tests
 P = subscription_partition("a", 2)
 

@@ -20,7 +20,7 @@ from sluicemq.formats.positions import encode_offsets
 from tests.conftest import LiveKafka
 from tests.routing.broker import Broker
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.long
 P = subscription_partition("a", 2)
 TIMEOUT = 90
 

@@ -57,8 +57,7 @@ def test_a_damaged_generation_file_is_named(folder, content):
         position_on_disk(folder, TOPICS.publishes)
 
 
-@pytest.mark.live
-@pytest.mark.system
+@pytest.mark.long
 @pytest.mark.timeout(400)
 def test_a_router_continues_after_sparks_commits_and_then_on_an_empty_disk(spark, broker, tmp_path):
     broker.create_nodes("n1")

@@ -81,7 +81,7 @@ def first_introductions(broker: Broker) -> list[int]:
     return found
 
 
-@pytest.mark.live
+@pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_rollovers_lose_nothing_and_keep_the_order(
     spark: SparkSession, broker: Broker, tmp_path: Path

@@ -17,7 +17,7 @@ def wait_until(holds):
         time.sleep(0.02)
 
 
-@pytest.mark.live
+@pytest.mark.integration
 @pytest.mark.timeout(120)
 def test_heartbeats_keep_arriving_on_the_same_clients(broker, topics, monkeypatch):
     consumers = Mock(wraps=new_consumer)

@@ -11,7 +11,7 @@ from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
 from tests.routing.broker import Broker
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 def test_routers_create_and_share_the_topic(kafka, topics):

@@ -15,7 +15,7 @@ from contracts.routed_record import decode_route
 from tests.routing.broker import Broker, Taken
 from tests.routing.running import running_router
 
-pytestmark = [pytest.mark.live, pytest.mark.system, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 
 
 def told(records: list[Taken]) -> list[tuple[bytes | None, str]]:

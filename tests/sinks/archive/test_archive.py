@@ -30,7 +30,7 @@ from tests.routing import rows as routing_rows
 from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 TIMEOUT = 150.0
 AT_ONCE = CompactionSettings(settle_seconds=0, grace_seconds=0)
@@ -88,6 +88,7 @@ def test_each_message_is_archived_once_in_its_hour(
     assert rows(ds.dataset(place, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
+@pytest.mark.long
 def test_compaction_does_not_affect_readers(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:
@@ -185,6 +186,7 @@ def test_uncommitted_files_are_deleted(
     assert rows(ds.dataset(tmp_path, format="parquet", partitioning="hive")) == sorted(publishes.written)
 
 
+@pytest.mark.long
 def test_a_conflicting_commit_is_rejected(spark: SparkSession, tmp_path: Path) -> None:
     _, commits = commits_of(spark, tmp_path)
     first = commits.commit(commits.latest(), commits.announce([]), positions={0: 5})
@@ -225,8 +227,8 @@ def wait_for(place: Path, ends: Iterable[tuple[int, int]]) -> None:
         time.sleep(0.05)  # no change notification, so poll
 
 
+@pytest.mark.long
 @pytest.mark.timeout(400)
-@pytest.mark.system
 def test_a_kill_causes_no_loss_or_duplicates(
     spark: SparkSession, publishes: Publishes, tmp_path: Path
 ) -> None:

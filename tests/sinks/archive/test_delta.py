@@ -30,7 +30,7 @@ from tests.sinks.process import sink_process, wait_until_started
 from tests.sinks.publishes import FIRST_MS, HOUR_MS, Publishes
 from tests.spark_session import submit_environment
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 TIMEOUT = 300.0
 
@@ -86,8 +86,8 @@ def wait_for(holds: Callable[[], bool]) -> None:
         time.sleep(0.05)  # no change notification, so poll
 
 
+@pytest.mark.long
 @pytest.mark.timeout(1_200)
-@pytest.mark.system
 def test_a_kill_causes_no_loss_or_duplicates(publishes: Publishes, tmp_path: Path) -> None:
     place, jars = tmp_path / "archive #1", delta_jars()
     arguments = ["--kafka", publishes.bootstrap, "--topic-prefix", publishes.topics.prefix]

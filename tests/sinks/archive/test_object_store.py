@@ -20,8 +20,7 @@ from tests.sinks.publishes import FIRST_MS, HOUR_MS
 from tests.spark_session import submit_environment
 
 pytestmark = [
-    pytest.mark.live,
-    pytest.mark.system,
+    pytest.mark.long,
     pytest.mark.timeout(1_200),
     pytest.mark.skipif(not shutil.which("weed"), reason="needs SeaweedFS, which conda-forge has"),
 ]

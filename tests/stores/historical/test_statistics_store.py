@@ -10,10 +10,10 @@ import pytest
 from contracts.historical_record import HistoricalRecord
 from stores import StalePositionError
 from stores.historical import Point, StatisticsStore
-from tests.stores.servers import running
+from tests.stores.servers import POSTGRESQL, running
 
 
-@pytest.fixture(scope="module", params=["sqlite", "postgresql"])
+@pytest.fixture(scope="module", params=["sqlite", POSTGRESQL])
 def url(request: pytest.FixtureRequest) -> Iterator[str]:
     with running(request.param) as server:
         yield str(server.fresh()["url"])

@@ -11,10 +11,10 @@ import pytest
 from sluicemq.formats.errors import TopicError
 from stores import StalePositionError, StoreUrlError
 from stores.messages import ArrivedMessage, MessageRange, MessageStore
-from tests.stores.servers import StoreServer, running
+from tests.stores.servers import MARIADB, POSTGRESQL, StoreServer, running
 
 
-@pytest.fixture(scope="module", params=["sqlite", "postgresql", "mariadb"])
+@pytest.fixture(scope="module", params=["sqlite", POSTGRESQL, MARIADB])
 def sql_server(request: pytest.FixtureRequest) -> Iterator[StoreServer]:
     with running(request.param) as server:
         yield server

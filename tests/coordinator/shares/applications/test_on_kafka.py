@@ -27,7 +27,7 @@ from tests.new_topics import await_empty, await_leaders
 if TYPE_CHECKING:
     from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.system
 
 FILTER = "t/+"
 GROUP = f"$share/g/{FILTER}"
@@ -288,21 +288,21 @@ async def test_an_uncommitted_batch_is_delivered_once(
 
 
 @pytest.mark.usefixtures("entity")
-async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, two, unique, monkeypatch):
+async def test_a_member_whose_topic_is_unavailable_is_not_chosen(cluster, start, unique, monkeypatch):
     members, name = Members(), unique("app")
     monkeypatch.setattr(Destinations, "unavailable", lambda *_: {cluster.topics.application(name)})
-    (_, one), _ = two
+    _, one = await start("gw1", application_clients="app.*")
     async with members.member(one, name) as skipped, members.member(one, unique("app")):
         assert Router(cluster).write(20) == await members.take(20)
         assert not skipped.numbers
 
 
 async def test_records_of_a_recreated_share_topic_are_not_duplicates(
-    cluster: Cluster, entity: str, two: Any, unique: Callable[[str], str]
+    cluster: Cluster, entity: str, start: Starting, unique: Callable[[str], str]
 ) -> None:
     """Its offsets restart, so they overlap with those of the deleted topic."""
     members = Members()
-    (_, one), _ = two
+    _, one = await start("gw1", application_clients="app.*")
     name = unique("app")
     router = Router(cluster)
     async with members.member(one, name) as here:

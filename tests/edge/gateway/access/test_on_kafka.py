@@ -37,7 +37,7 @@ from tests.nodes import Starting
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 ANN: dict[str, Any] = {"user_name": "ann", "password": b"right"}
 RULES = Rules(publish=("up/${username}/.*",), subscribe=("down/.*",))

@@ -14,7 +14,7 @@ from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 
 async def published(cluster, topic):

@@ -21,7 +21,7 @@ from kafkaio.records import record_headers
 from tests.coordinator.sessions.test_cluster import join, present
 from tests.live.peers import Peer, eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 SHIFTS = pytest.mark.parametrize("shift", [-8 * 86_400, 7_200], ids=["8 days behind", "2 hours ahead"])
 EXPIRING = Properties(message_expiry_interval=600)

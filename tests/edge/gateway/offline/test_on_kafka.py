@@ -13,7 +13,7 @@ from tests.coordinator.sessions.test_cluster import join, present
 from tests.edge.gateway.link.test_on_kafka import published
 from tests.live.peers import V3_1_1, Peer, eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 
 def readiness(edge):

@@ -12,7 +12,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.coordinator.publishing.test_batch_publisher import begun_exchanges, records
 from tests.live.peers import V3_1_1, Peer, eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 
 @pytest.fixture

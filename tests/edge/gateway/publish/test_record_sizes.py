@@ -23,7 +23,7 @@ from sluicemq.kafka.errors import KafkaNotReadyError
 from tests.coordinator.delayed.test_on_kafka import Log
 from tests.live.peers import V5, Peer, eventually
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 MIB = 1 << 20
 

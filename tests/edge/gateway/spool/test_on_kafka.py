@@ -16,7 +16,7 @@ from edge.mqtt.writing import write_packet
 from tests.edge.gateway.link.test_on_kafka import published
 from tests.live.peers import Peer, eventually, within
 
-pytestmark = [pytest.mark.live, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 CONNACK, PUBREC = 0x20, 0x50
 WINDOW = 50

@@ -13,7 +13,7 @@ from edge.mqtt.properties import Properties
 from tests.live.peers import V3_1_1, V5, Peer, eventually
 from tests.nodes import Cluster, Starting
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 RULES = '[{"filter": "to/${clientid}", "qos": 1, "retain_handling": 1}, {"filter": "user/${username}/#", "qos": 2}]'
 

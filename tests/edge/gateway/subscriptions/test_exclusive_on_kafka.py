@@ -14,7 +14,7 @@ from edge.mqtt.reason_codes import ReasonCode
 from tests.live.peers import V3_1_1, V5, Peer, within
 from tests.nodes import Starting
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 PERSISTENT = Properties(session_expiry_interval=600)
 TAKEN = ReasonCode.QUOTA_EXCEEDED

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -24,11 +24,9 @@ from tests.edge.gateway.delivery.devices.client import message_headers
 from tests.edge.mqtt.test_reading import read_all
 from tests.live.peers import eventually
 from tests.live.raw import Raw, raw_connection
+from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 
-if TYPE_CHECKING:
-    from tests.nodes import Cluster, Starting
-
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.system
 
 TOPIC = "a"
 SOURCE = 1_000_000  # beyond the end of `tbmq.msg.all`, where an edge's subscriptions start
@@ -145,43 +143,77 @@ async def test_messages_queued_while_offline_are_delivered(
         assert await here.take(1) == new
 
 
-async def test_unacknowledged_messages_are_resent_with_the_same_packet_id(
-    cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-) -> None:
-    router = Router(cluster, client_id)
-    async with application(two[0], client_id) as here:
-        await here.subscribe()
-        router.write(2)
-        [two_number] = router.write(1, qos=2)
-        first, second, third = [await here.next() for _ in range(3)]
-        here.raw.send(PubAck(second.packet_id))
-        here.raw.send(PubRec(third.packet_id))
-        assert await here.next() == PubRel(third.packet_id)
-    for address in (two[1], two[0]):
-        async with application(address, client_id) as here:
+class TestOnTwoGateways(SharedGateways):
+    async def test_unacknowledged_messages_are_resent_with_the_same_packet_id(
+        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
+    ) -> None:
+        router = Router(cluster, client_id)
+        async with application(two[0], client_id) as here:
+            await here.subscribe()
+            router.write(2)
+            [two_number] = router.write(1, qos=2)
+            first, second, third = [await here.next() for _ in range(3)]
+            here.raw.send(PubAck(second.packet_id))
+            here.raw.send(PubRec(third.packet_id))
             assert await here.next() == PubRel(third.packet_id)
-            again = await here.next()
-            assert again == Publish(TOPIC, b"0", 1, dup=True, packet_id=first.packet_id)
-    assert two_number == 2
-    async with application(two[0], client_id) as here:
-        assert await here.next() == PubRel(third.packet_id)
-        here.raw.send(PubComp(third.packet_id))
-        assert await here.take(1) == [0]
-        assert await here.take(len(new := router.write(2))) == new
+        for address in (two[1], two[0]):
+            async with application(address, client_id) as here:
+                assert await here.next() == PubRel(third.packet_id)
+                again = await here.next()
+                assert again == Publish(TOPIC, b"0", 1, dup=True, packet_id=first.packet_id)
+        assert two_number == 2
+        async with application(two[0], client_id) as here:
+            assert await here.next() == PubRel(third.packet_id)
+            here.raw.send(PubComp(third.packet_id))
+            assert await here.take(1) == [0]
+            assert await here.take(len(new := router.write(2))) == new
 
+    async def test_a_clean_start_begins_at_the_end(
+        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
+    ) -> None:
+        router = Router(cluster, client_id)
+        async with application(two[0], client_id) as here:
+            await here.subscribe()
+            await here.leave()
+        router.write(20)
+        async with application(two[1], client_id, clean_start=True) as here:
+            assert not here.session_present
+            await here.subscribe()
+            assert await here.take(len(new := router.write(2))) == new
 
-async def test_a_clean_start_begins_at_the_end(
-    cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-) -> None:
-    router = Router(cluster, client_id)
-    async with application(two[0], client_id) as here:
-        await here.subscribe()
-        await here.leave()
-    router.write(20)
-    async with application(two[1], client_id, clean_start=True) as here:
-        assert not here.session_present
-        await here.subscribe()
-        assert await here.take(len(new := router.write(2))) == new
+    async def test_a_manually_deleted_topic_is_recreated(
+        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
+    ) -> None:
+        async with application(two[0], client_id) as here:
+            await here.subscribe()
+            numbers = Router(cluster, client_id).write(3)
+            assert await here.take(3) == numbers
+            await here.leave()
+        admin = AdminClient({"bootstrap.servers": cluster.kafka})
+        admin.delete_topics([cluster.topics.application(client_id)])[
+            cluster.topics.application(client_id)
+        ].result()
+        await gone(cluster, client_id)
+        async with application(two[1], client_id) as here:
+            assert here.session_present
+            Router(cluster, client_id).write(5)  # a replay: the first three are duplicates
+            assert await here.take(2) == [3, 4]
+
+    async def test_the_floor_is_reported_to_the_owner(
+        self, cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
+    ) -> None:
+        router = Router(cluster, client_id)
+        async with application(two[0], client_id) as here:
+            await here.subscribe()
+            router.write(3)
+            packets = [await here.next() for _ in range(3)]
+            for packet in packets[1:]:
+                here.raw.send(PubAck(packet.packet_id))
+            await here.leave()
+        async with application(two[1], client_id):
+            pass  # The owner has applied all that came before.
+        progress = await stored(cluster, client_id, session_record.progress_key(client_id))
+        assert progress == Progress(0, acked=(1, 3))
 
 
 async def test_a_slow_client_loses_nothing(cluster: Cluster, start: Starting, client_id: str) -> None:  # I10
@@ -233,42 +265,6 @@ async def test_an_application_becomes_a_device(cluster: Cluster, start: Starting
         assert await here.take(len(new := router.write(2))) == new
 
 
-async def test_a_manually_deleted_topic_is_recreated(
-    cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-) -> None:
-    async with application(two[0], client_id) as here:
-        await here.subscribe()
-        numbers = Router(cluster, client_id).write(3)
-        assert await here.take(3) == numbers
-        await here.leave()
-    admin = AdminClient({"bootstrap.servers": cluster.kafka})
-    admin.delete_topics([cluster.topics.application(client_id)])[
-        cluster.topics.application(client_id)
-    ].result()
-    await gone(cluster, client_id)
-    async with application(two[1], client_id) as here:
-        assert here.session_present
-        Router(cluster, client_id).write(5)  # a replay: the first three are duplicates
-        assert await here.take(2) == [3, 4]
-
-
-async def test_the_floor_is_reported_to_the_owner(
-    cluster: Cluster, two: tuple[MqttAddress, MqttAddress], client_id: str
-) -> None:
-    router = Router(cluster, client_id)
-    async with application(two[0], client_id) as here:
-        await here.subscribe()
-        router.write(3)
-        packets = [await here.next() for _ in range(3)]
-        for packet in packets[1:]:
-            here.raw.send(PubAck(packet.packet_id))
-        await here.leave()
-    async with application(two[1], client_id):
-        pass  # The owner has applied all that came before.
-    progress = await stored(cluster, client_id, session_record.progress_key(client_id))
-    assert progress == Progress(0, acked=(1, 3))
-
-
 async def gone(cluster: Cluster, client_id: str) -> None:
     """Wait until a client's topic is removed."""
     admin = AdminClient({"bootstrap.servers": cluster.kafka})
@@ -283,7 +279,7 @@ async def stored(cluster: Cluster, client_id: str, key: bytes | None = None) -> 
         consumer = Consumer(
             {"bootstrap.servers": cluster.kafka, "group.id": "t", "enable.partition.eof": True}
         )
-        partition = partition_of(client_id.encode(), 4)
+        partition = partition_of(client_id.encode(), PARTITIONS)
         consumer.assign([TopicPartition(cluster.topics.sessions, partition, 0)])
         found: object = None
         try:

@@ -9,7 +9,7 @@ from tests.live.raw import raw_connection
 from tests.live.test_initial_messages import publish_many, request, topics_before
 from tests.live.test_pipelining import encode
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.integration
 
 RULES = '[{"filter": "to/${clientid}/#"}]'
 
