@@ -263,8 +263,7 @@ async def test_an_earlier_incarnation_does_not_block_the_client_id(
     await told(gateway, name, request)
     assert present(await join(address, name, 300))
     elsewhere = unique("old")
-    # Another incarnation: an owner ignores the connects of one that it knows to be lost.
-    await told(gateway, elsewhere, ConnectRequested("gw1", "killed2", "c-old", False, 300, 5, "DEVICE", 0))
+    await told(gateway, elsewhere, replace(request, connection="c-other"))
     assert present(await join(other, elsewhere, 300))
 
 

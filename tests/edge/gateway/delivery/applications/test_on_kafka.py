@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any
@@ -29,7 +31,8 @@ from tests.nodes import PARTITIONS, Cluster, SharedGateways, Starting
 pytestmark = pytest.mark.system
 
 TOPIC = "a"
-SOURCE = 1_000_000  # beyond the end of `tbmq.msg.all`, where an edge's subscriptions start
+SOURCES = defaultdict(itertools.count(1_000_000, 1_000_000).__next__)
+"""Each client's first source offset. A subscription starts after the end of `tbmq.msg.all`, and all offsets seen."""
 
 
 class Application:
@@ -81,13 +84,13 @@ class Router:
     def __init__(self, cluster: Cluster, client_id: str) -> None:
         self._producer = Producer({"bootstrap.servers": cluster.kafka, "linger.ms": 5})
         self._topic = cluster.topics.application(client_id)
-        self._next = 0
+        self._source, self._next = SOURCES[client_id], 0
 
     def write(self, count: int, qos: int = 1) -> list[int]:
         """Write messages; returns their numbers."""
         numbers = list(range(self._next, self._next + count))
         for number in numbers:
-            headers: Any = message_headers((0, SOURCE + number), qos, TOPIC, TOPIC)
+            headers: Any = message_headers((0, self._source + number), qos, TOPIC, TOPIC)
             self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
         self._next += count
         assert self._producer.flush(30) == 0
@@ -95,7 +98,7 @@ class Router:
 
     def repeat(self, *numbers: int) -> None:
         for number in numbers:
-            headers: Any = message_headers((0, SOURCE + number), 1, TOPIC, TOPIC)
+            headers: Any = message_headers((0, self._source + number), 1, TOPIC, TOPIC)
             self._producer.produce(self._topic, b"%d" % number, b"0", headers=headers)
         assert self._producer.flush(30) == 0
 
