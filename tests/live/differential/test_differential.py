@@ -35,7 +35,7 @@ for_each_batch = pytest.mark.parametrize("seeds", seed_batches(), ids=lambda see
 
 
 def scenario_seeds():
-    """By default, `make test` runs the first and `make test-long` three more."""
+    """By default, CI runs the first and `make test-long` three more."""
     if "DIFFERENTIAL_SEEDS" in os.environ:
         return [seed for seeds in seed_batches() for seed in seeds]
     return [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2, 3))]
