@@ -10,26 +10,27 @@ from xdist.scheduler import LoadScopeScheduling
 
 from tests.suites import SUITES, suite_of
 
-SHARED_STACK = ("tests/live/", "tests/notebooks/")
 SEQUENCES = (
-    # Two stacks that recover from faults on two cores make each other time out.
-    ("tests/upgrade/", "tests/live/failures/", "tests/slow_kafka/", "tests/cluster/"),
-    (SHARED_STACK,),
+    # Two stacks on two cores slow each other down more than twofold. The groups that suffer most from a busy machine
+    # are last, when the other workers have finished.
+    ("tests/live/", "tests/upgrade/", "tests/live/failures/", "tests/slow_kafka/", "tests/cluster/"),
     ("tests/library/test_platforms.py",),
     # A worker's Spark sessions share one JVM, which warms up once.
-    ("tests/test_smoke.py", "tests/routing/", "tests/library/", "tests/sinks/"),
+    ("tests/test_smoke.py", "tests/library/", "tests/sinks/", "tests/routing/"),
     ("tests/stores/",),
     ("tests/identity/",),
     ("tests/admin/api/",),
 )
-"""Groups by path prefix; the first match counts. One worker runs each row, and the rows start in this order."""
+"""Groups by path prefix; the longest match counts. One worker runs each row, and the rows start in this order."""
 GROUPS = [group for sequence in SEQUENCES for group in sequence]
 
 
 def group_of(node_id):
     """The group of a test."""
     path = node_id.partition("::")[0]
-    return next(filter(path.startswith, GROUPS), path)
+    if path.startswith("tests/notebooks/"):  # They use the same stack.
+        return "tests/live/"
+    return max(filter(path.startswith, GROUPS), key=len, default=path)
 
 
 def ends_named_group(item, next_item):

@@ -6,9 +6,7 @@ from tests.sharing import GROUPS, group_of
 
 
 def test_every_path_exists(pytestconfig):
-    for group in GROUPS:
-        for path in [group] if isinstance(group, str) else group:
-            assert (pytestconfig.rootpath / path).exists()
+    assert [group for group in GROUPS if not (pytestconfig.rootpath / group).exists()] == []
 
 
 def test_any_other_file_is_its_own_group():
