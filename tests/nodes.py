@@ -43,14 +43,16 @@ _POLL_TIMEOUT = (
 """Poll intervals that delay a thread's shutdown; shortened because every test stops its gateways."""
 
 
-def new_cluster(bootstrap: str, prefix: str, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+def new_cluster(
+    bootstrap: str, prefix: str, monkeypatch: pytest.MonkeyPatch, partitions: int = PARTITIONS
+) -> Cluster:
     """Shared topics, for gateways that stop without delay."""
     for timeout in _POLL_TIMEOUT:
         monkeypatch.setattr(timeout, 0.1)
     # Tests stand in for the router, with source offsets that `tbmq.msg.all` never had.
     monkeypatch.setattr("coordinator.coordinator.check_offsets", lambda *_, **__: None)
     topics = KafkaTopics(prefix)
-    created = topics.shared(3, *[PARTITIONS] * 5)
+    created = topics.shared(3, PARTITIONS, *[partitions] * 4)
     create_topics(bootstrap, created, replication=1)
     await_leaders(bootstrap, created)
     return Cluster(bootstrap, topics)
@@ -91,9 +93,9 @@ async def running_nodes(cluster: Cluster, folder: Path) -> AsyncIterator[Startin
 
 
 @pytest.fixture
-def cluster(kafka, unique, monkeypatch) -> Cluster:
-    """A cluster for one test."""
-    return new_cluster(kafka.bootstrap, unique("gateway"), monkeypatch)
+def cluster(kafka, unique, monkeypatch, request) -> Cluster:
+    """A cluster for one test; a parameter gives another number of partitions."""
+    return new_cluster(kafka.bootstrap, unique("gateway"), monkeypatch, getattr(request, "param", PARTITIONS))
 
 
 @pytest.fixture

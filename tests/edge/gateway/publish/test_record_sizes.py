@@ -28,6 +28,7 @@ pytestmark = pytest.mark.integration
 MIB = 1 << 20
 
 
+@pytest.mark.parametrize("cluster", [4], indirect=True)  # as `topics check` expects
 async def test_the_packet_limit_is_raised_with_the_topics(cluster, start):
     kafka, topics = cluster.kafka, cluster.topics
     create_topics(kafka, [topics.of_application("old")])
