@@ -46,7 +46,7 @@ test-integration: $(INSTALLED) $(JARS) ## Every feature on real servers, and wit
 test-system: $(INSTALLED) $(JARS) ## Failure, cluster, browser, upgrade and packaging tests
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=system $(PYTEST_ARGS)
 
-test-ci: $(INSTALLED) $(JARS) ## The two above in one run, which is faster
+test-ci: $(INSTALLED) $(JARS) ## The two above in one run, as CI does
 	$(BIN)/python -m pytest -n $(WORKERS) --suite=integration --suite=system $(PYTEST_ARGS)
 
 test-long: $(INSTALLED) $(JARS) ## The tests that do not fit into CI, one at a time
