@@ -11,7 +11,7 @@ from xdist.scheduler import LoadScopeScheduling
 from tests.suites import SUITES, suite_of
 
 SEQUENCES = (
-    # Two stacks on two cores slow each other down more than twofold. The groups that suffer most from a busy machine
+    # Two stacks on two cores take about twice as long, or more. The groups that suffer most from a busy machine
     # are last, when the other workers have finished.
     ("tests/live/", "tests/upgrade/", "tests/live/failures/", "tests/slow_kafka/", "tests/cluster/"),
     ("tests/library/test_platforms.py",),
@@ -28,7 +28,7 @@ GROUPS = [group for sequence in SEQUENCES for group in sequence]
 def group_of(node_id):
     """The group of a test."""
     path = node_id.partition("::")[0]
-    if path.startswith("tests/notebooks/"):  # They use the same stack.
+    if path.startswith("tests/notebooks/"):  # They use the live tests' stack.
         return "tests/live/"
     return max(filter(path.startswith, GROUPS), key=len, default=path)
 
