@@ -294,7 +294,7 @@ def test_a_rewritten_topic_keeps_matching_in_band_routes(spark: SparkSession, tm
 
 def test_matching_agrees_with_the_oracle(spark: SparkSession) -> None:
     def joined(*levels):
-        return ["/".join(one) for depth in (1, 2, 3) for one in product(levels, repeat=depth)]
+        return ["/".join(one) for depth in (1, 2, 3, 4) for one in product(levels, repeat=depth)]
 
     filters = ["#", *(start + end for start in joined("", "a", "b", "+") for end in ("", "/#"))]
     pairs = list(filter(all, product(joined("", "a", "b"), filters)))
