@@ -140,6 +140,8 @@ class DispatchState:
     """The deduplication state for the router's records."""
     source: int = 0
     """The partition's stable source; 0 if it has none yet."""
+    writer: str = ""
+    """Random; a dispatcher replaces it when it takes over from another."""
 
 
 def encode_state_key(partition: int, group: str | None = None) -> bytes:
@@ -163,7 +165,8 @@ def encode_state(state: DispatchState) -> bytes:
     """The JSON of a partition's state."""
     repeats = json.loads(state.repeats.to_json())
     fields = {"next": state.next_offset, "sequence": state.sequence, "repeats": repeats}
-    return json_text.dump(fields | ({"source": state.source} if state.source else {})).encode()
+    optional = {"source": state.source, "writer": state.writer}
+    return json_text.dump(fields | {name: value for name, value in optional.items() if value}).encode()
 
 
 def decode_state(value: bytes) -> DispatchState:
@@ -175,7 +178,7 @@ def decode_state(value: bytes) -> DispatchState:
     try:
         fields = json_text.load(value)
         repeats = Repeats.from_json(json.dumps(fields["repeats"]))
-        source = int(fields.get("source", 0))
-        return DispatchState(int(fields["next"]), int(fields["sequence"]), repeats, source)
+        source, writer = int(fields.get("source", 0)), str(fields.get("writer", ""))
+        return DispatchState(int(fields["next"]), int(fields["sequence"]), repeats, source, writer)
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
         raise RecordError("a dispatcher's state is not JSON with next, sequence and repeats") from None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import secrets
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
@@ -55,14 +56,17 @@ class DispatchedPartition:
     def resume(self, offset: int, end: int, before: DispatchedPartition | None) -> None:
         """Continue at an offset of a partition that ends at `end`.
 
-        `before` is this process's last attempt at the partition, whose writes are not repeated.
+        `before` is this process's last attempt at the partition. Its writes are not repeated, unless another dispatcher
+        has committed since: readers of the persisted log drop those that arrived after that one's higher numbers.
         """
         state = self.dispatch.state
         if offset < state.next_offset or state.source not in shared_record.STABLE_SOURCES:
-            state.source = shared_record.new_stable_source()
+            state.source, state.writer = shared_record.new_stable_source(), ""
         state.next_offset = self.committed_offset = offset
-        if before and before.dispatch.state.source == state.source and before.dispatch.written_offset <= end:
+        if before and before.dispatch.state.writer == state.writer and before.dispatch.written_offset <= end:
             self.dispatch.written_offset = before.dispatch.written_offset
+        else:
+            state.writer = secrets.token_hex(8)
 
     def take(self, records: Iterable[Message]) -> None:
         """Take the next records of the partition."""
