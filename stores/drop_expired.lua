@@ -10,8 +10,8 @@ while true do
     if tonumber(entry[2][2]) >= tonumber(ARGV[1]) then
       return {gone, commands}
     end
+    redis.call('ZREM', KEYS[2], entry[1]) -- first: after a failure, only the stream leads here again
     redis.call('XDEL', KEYS[1], entry[1])
-    redis.call('ZREM', KEYS[2], entry[1])
     commands = commands + 2
     gone = gone + 1
   end

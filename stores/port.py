@@ -72,7 +72,7 @@ class ClientBacklog:
     """Offsets that have had a PUBREC and need only PUBREL; disjoint from `messages`."""
     position: Position | None
     """Where to resume reading the log; None means from the beginning. The per-client part of its deduplication state
-    covers only this client.
+    may cover only this client.
     """
 
 
@@ -113,8 +113,9 @@ class Store(Protocol):
         ...
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
-        """Write a batch and its position atomically.
+        """Write a batch and its position.
 
+        After a failure, readers may see the batch's deletions early, as with `release`. A retry can have any end.
         Does nothing if the stored position already equals the end of the batch.
 
         Returns:

@@ -41,6 +41,8 @@ _DROP_EXPIRED = (files("stores") / "drop_expired.lua").read_text()
 _COUNT_WAITING = (files("stores") / "count_waiting.lua").read_text()
 _NONE = "-"
 """Represents a missing offset in script arguments and replies."""
+_POSITION = ("next", "marks", "repeats", "repeats_at")
+"""The fields that `_position` takes."""
 _SCAN_COUNT = 1_000  # keys per round trip; small enough not to block the server
 _PAGE = 100  # messages per round trip, which may be large
 
@@ -74,35 +76,26 @@ class RedisStore(Store):
 
     @override
     def partition_position(self, partition: int) -> Position | None:
-        (next_offset, marks), seen = self._read(
-            ("HMGET", self._key(partition, "position"), "next", "marks"),
+        fields, seen = self._read(
+            ("HMGET", self._key(partition, "position"), *_POSITION),
             ("HGETALL", self._key(partition, "seen")),
         )
         if isinstance(seen, list):  # a script's reply is flat
             seen = dict(zip(seen[::2], seen[1::2], strict=True))
-        return _position(
-            next_offset, marks, {client.decode(): line.decode() for client, line in seen.items()}
-        )
+        return _position(fields, {client.decode(): line.decode() for client, line in seen.items()})
 
     def write(self, partition: int, batch: PartitionBatch) -> int:
         """See `Store`. One round trip; the script blocks the server for about 10 µs per message."""
-        keys = [self._key(partition, "position"), self._key(partition, "seen")]
-        marks, seen = split_repeats(batch.position.repeats)
-        begins = _NONE if batch.begins is None else batch.begins
-        now = int(self._clock() * 1000)
-        arguments: list[Any] = [begins, batch.position.next_offset, marks, now]
-        arguments += [self._limits.ttl_seconds * 1000, self._limits.messages, now + SOON_MS]
-        arguments += [int(any(changes.added for changes in batch.clients.values())), len(seen)]
-        for line in seen.items():
-            arguments += line
-        for client_id, changes in batch.clients.items():
-            keys += self._client_keys(partition, client_id)
-            arguments += _arguments(changes)
+        unfinished = b""
         with self._translating_errors():
-            outcome, *details = self._client.eval(_WRITE, len(keys), *keys, *arguments)
-            while outcome == b"unindexed":
-                self._index_expiries(partition)
-                outcome, *details = self._client.eval(_WRITE, len(keys), *keys, *arguments)
+            while True:
+                outcome, *details = self._write(partition, batch, unfinished)
+                if outcome == b"unindexed":
+                    self._index_expiries(partition)
+                elif outcome == b"unfinished":
+                    [unfinished] = details
+                else:
+                    break
         if outcome == b"written":
             dropped, commands = details
             self._issued(commands)
@@ -132,25 +125,29 @@ class RedisStore(Store):
 
     def backlog(self, partition: int, client_id: str) -> ClientBacklog:
         """See `Store`. One round trip."""
-        (next_offset, marks), line, received, entries = self._read(
-            ("HMGET", self._key(partition, "position"), "next", "marks"),
+        (*fields, unfinished_end), line, markers, entries = self._read(
+            ("HMGET", self._key(partition, "position"), *_POSITION, "unfinished_end"),
             ("HGET", self._key(partition, "seen"), client_id),
             ("ZRANGE", self._key(partition, "received", client_id), "0", "-1"),
             ("XRANGE", self._key(partition, "messages", client_id), "-", "+"),
         )
+        position = _position(fields, {} if line is None else {client_id: line.decode()})
+        unfinished = range(position.next_offset if position else 0, int(unfinished_end or 0))
+        received = {offset for offset in map(int, markers) if offset not in unfinished}
         since = self._since_ms()
         messages = [
             StoredMessage(int(id[:-2]), value, headers.decode())  # an id ends in "-1"
             for id, (_, at, _, headers, _, value) in entries
             if int(at) >= since
         ]
-        seen = {} if line is None else {client_id: line.decode()}
-        return ClientBacklog(
-            messages, {int(offset) for offset in received}, _position(next_offset, marks, seen)
-        )
+        if unfinished:
+            messages = [
+                one for one in messages if one.offset not in unfinished and one.offset not in received
+            ]
+        return ClientBacklog(messages, received, position)
 
     def waiting(self, partition: int, client_id: str) -> WaitingCounts:
-        """See `Store`. One round trip."""
+        """See `Store`. One round trip. The counts include what a failed write has left."""
         keys = [self._key(partition, "position"), *self._client_keys(partition, client_id)]
         with self._translating_errors():
             messages, received, next_offset, commands = self._client.eval(
@@ -189,6 +186,24 @@ class RedisStore(Store):
     @override
     def close(self) -> None:
         self._client.close()
+
+    def _write(self, partition: int, batch: PartitionBatch, unfinished: bytes) -> Any:
+        """Run write_batch.lua for the batch's clients and those that a failed write has left `unfinished` (JSON)."""
+        clients = {**dict.fromkeys(json.loads(unfinished or "[]"), ClientChanges()), **batch.clients}
+        keys = [self._key(partition, name) for name in ("position", "seen", "nothing")]
+        marks, seen = split_repeats(batch.position.repeats)
+        begins, repeats = (batch.begins, batch.expected.repeats) if batch.expected else (_NONE, "")
+        now = int(self._clock() * 1000)
+        arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
+        arguments += [unfinished, json.dumps(list(clients))]
+        arguments += [now, self._limits.ttl_seconds * 1000, self._limits.messages, now + SOON_MS]
+        arguments.append(int(any(changes.added for changes in clients.values())))
+        for client_id, changes in clients.items():
+            keys += self._client_keys(partition, client_id)
+            arguments += _arguments(changes)
+        for line in seen.items():
+            arguments += line
+        return self._client.eval(_WRITE, len(keys), *keys, *arguments)
 
     def _index_expiries(self, partition: int) -> None:
         """Once for a partition that an earlier release has written."""
@@ -280,7 +295,10 @@ def _arguments(changes: ClientChanges) -> list[Any]:
     return arguments
 
 
-def _position(next_offset: bytes | None, marks: bytes | None, seen: dict[str, str]) -> Position | None:
+def _position(fields: list[bytes | None], seen: dict[str, str]) -> Position | None:
+    next_offset, marks, repeats, repeats_at = fields
     if next_offset is None or marks is None:
         return None
+    if repeats and repeats_at == next_offset:  # a write has failed while it replaced `seen`
+        return Position(int(next_offset), repeats.decode())
     return Position(int(next_offset), join_repeats(marks.decode(), seen))
