@@ -6,7 +6,10 @@ from typing import Any
 
 import msgspec
 
+from contracts import persisted_record
+from contracts.retained_record import is_copy
 from contracts.session_event import Subscription
+from contracts.shared_record import without_member
 
 Headers = list[tuple[str, bytes | None]]
 
@@ -78,6 +81,12 @@ class Queued(_Entry):
     is_retained_copy: bool = False
     packet_id: int | None = None
     """The id under which the client may have it already."""
+
+    @classmethod
+    def of(cls, message: persisted_record.Message) -> Queued:
+        """A routed record without its positions."""
+        headers = without_member(message.headers)[:-3]
+        return cls(message.topic, message.filter, message.value, headers, is_copy(message.source_partition))
 
 
 class Message(_Entry):

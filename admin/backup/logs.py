@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from admin.backup.entries import Message
-from contracts import retained_record
+from contracts import persisted_record, probe_record, retained_record
 from contracts.consumer_groups import intake_group
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import KafkaConnection
@@ -28,7 +28,11 @@ class Logs:
         self.kafka, self.topics, self.inspector = kafka, topics, inspector
         self.offsets = Offsets(kafka, committed=False)
         self.ranges = RangeReader(kafka, timeout=_SECONDS)
-        self.existing = set(inspector.names(f"{topics.prefix}."))
+        self.list_topics()
+
+    def list_topics(self) -> None:
+        """Bring `existing` up to date."""
+        self.existing = set(self.inspector.names(f"{self.topics.prefix}."))
 
     def ends(self, topic: str) -> dict[int, int]:
         """By partition; empty for a missing topic."""
@@ -48,6 +52,30 @@ class Logs:
             for name, value in one.config.items()
             if name.startswith("retention.")
         }
+
+    def compacted(self, topic: str, partition: int) -> Iterator[Record]:
+        """A partition's records, then those appended meanwhile, for which compaction may have removed earlier ones."""
+        end = self.offsets.end(topic, partition)
+        yield from self.ranges.records(topic, partition, 0, end)
+        yield from self.ranges.records(topic, partition, end, self.offsets.end(topic, partition))
+
+    def queue_records(
+        self, topic: str, partition: int, start: int, end: int, key: bytes | None = None
+    ) -> Iterator[persisted_record.Message | persisted_record.Event]:
+        """A range without the router's markers and invalid records, which nodes skip too. `key` replaces their own."""
+        for record in self.ranges.records(topic, partition, start, end):
+            if not probe_record.is_answer(headers := record_headers(record)):
+                with suppress(RecordError):
+                    yield persisted_record.decode(
+                        offset_of(record), key or record.key(), record.value(), headers
+                    )
+
+    def messages(
+        self, topic: str, partition: int, start: int, end: int
+    ) -> Iterator[persisted_record.Message]:
+        """The same for a topic that has no events, and whose keys are not client ids."""
+        records = self.queue_records(topic, partition, start, end, b"-")
+        return (one for one in records if isinstance(one, persisted_record.Message))
 
     def inbox(self) -> Iterator[Message]:
         """The messages that no coordinator has taken."""

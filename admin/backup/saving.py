@@ -5,16 +5,15 @@ from __future__ import annotations
 import sqlite3
 import time
 import uuid
-from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from admin.backup import folder
-from admin.backup.entries import Entry, Row
+from admin.backup.entries import Row
 from admin.backup.folder import Manifest, Notify, Writer
 from admin.backup.logs import Logs
 from admin.backup.queues import Queues
-from admin.backup.sessions import read_sessions
+from admin.backup.wills import read_wills, with_wills
 from admin.clients.writing import Writer as RecordWriter
 from admin.cluster.states import ALIVE, StateView
 from admin.cluster.uplinks import unforwarded_records
@@ -79,8 +78,9 @@ def save(
         if database is not None:
             writer.write(folder.IDENTITY, (Row(*row) for row in dump_rows(database)))
         # In the order in which messages move, so that one which moves meanwhile is saved twice and not never.
-        writer.write(folder.DELAYED, logs.delayed())
+        wills = {} if was_quiet else read_wills(logs, epoch_ms())
         writer.write(folder.INBOX, logs.inbox())
+        writer.write(folder.DELAYED, logs.delayed())
         if router_seconds:
             _await_router(logs, router_seconds, notify)
         scratch = path / "scratch.db"
@@ -89,8 +89,8 @@ def save(
             with closing(sqlite3.connect(scratch)) as connection:
                 connection.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")
                 queues = Queues(logs, store, connection)
+                writer.write(folder.SESSIONS, with_wills(queues.of_sessions(epoch_ms()), wills))
                 writer.write(folder.GROUPS, queues.of_groups())
-                writer.write(folder.SESSIONS, _sessions(logs, queues))
         except sqlite3.Error as error:
             raise AdminError(f"Cannot use {scratch}: {error}.") from error
         finally:
@@ -109,12 +109,6 @@ def save(
         )
         writer.finish(manifest)
         return manifest
-
-
-def _sessions(logs: Logs, queues: Queues) -> Iterator[Entry]:
-    now_ms = epoch_ms()
-    for session in read_sessions(logs, now_ms):
-        yield from queues.of_session(session, now_ms)
 
 
 def _check_store(logs: Logs, settings: SettingsLog, store: Store | None) -> None:

@@ -15,10 +15,13 @@ from contracts.consumer_groups import sessions_group
 from contracts.persisted_record import packet_id
 from contracts.session_event import CommandGiven, ConnectRequested, InboundExchange, Subscription
 from contracts.session_record import CONNECTED, LINGERING, KeyPart, SessionPart, SessionRecord, StoredWill
-from coordinator.sessions.effects import Store
+from contracts.shared_record import is_group
+from coordinator.sessions.effects import Release, Store
 from coordinator.sessions.ownership import Ownership
 from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
+
+_Clients = dict[str, dict[KeyPart, SessionRecord | SessionPart | None]]
 
 
 @dataclass
@@ -72,11 +75,13 @@ class StoredSession:
             record.credentials,
             record.address,
             record.keep_alive,
-            self._will(),
+            self.will,
             retention,
         )
 
-    def _will(self) -> DelayedWill | None:
+    @property
+    def will(self) -> DelayedWill | None:
+        """The will whose delay is running."""
         for one in self.parts:
             if isinstance(one, StoredWill) and one.connection == self.record.connection:
                 will, due_at_ms = one.will, one.due_at_ms
@@ -87,29 +92,36 @@ class StoredSession:
         return None
 
 
-def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession]:
-    """The sessions that outlive their connections and have not expired. One partition is in memory at a time."""
+def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Release]:
+    """The sessions that outlive their connections, and the queues that the others return to their share groups.
+
+    An expired session counts until its owner has ended it. One partition is in memory at a time.
+    """
     topics = logs.topics
     # Before the state, so that an event is applied twice rather than never.
     applied = logs.committed(sessions_group(topics.prefix), topics.session_requests)
     for partition in logs.ends(topics.sessions):
-        clients = _read_partition(logs, partition, applied.get(partition, (0, ""))[0], now_ms)
+        clients, releases = _read_partition(logs, partition, applied.get(partition, (0, ""))[0], now_ms)
+        yield from releases
         while clients:
             client_id, parts = clients.popitem()
             record = parts.pop(None, None)
-            if not isinstance(record, SessionRecord) or not record.expiry or record.is_cleared:
+            if not isinstance(record, SessionRecord):
                 continue
-            if (record.expires_at_ms or now_ms) >= now_ms:
-                others = [one for one in parts.values() if not isinstance(one, SessionRecord | None)]
-                yield StoredSession(client_id, record, others)
+            others = [one for one in parts.values() if not isinstance(one, SessionRecord | None)]
+            session = StoredSession(client_id, record, others)
+            if record.expiry and not record.is_cleared:
+                yield session
+            elif shared := tuple(one for one in session.subscriptions.values() if is_group(one.filter)):
+                yield Release(client_id, shared, None if session.is_sent_unknown else record.sent)
 
 
 def _read_partition(
     logs: Logs, partition: int, first_event: int, now_ms: int
-) -> dict[str, dict[KeyPart, SessionRecord | SessionPart | None]]:
-    clients: dict[str, dict[KeyPart, SessionRecord | SessionPart | None]] = defaultdict(dict)
+) -> tuple[_Clients, list[Release]]:
+    clients: _Clients = defaultdict(dict)
     states, events = logs.topics.sessions, logs.topics.session_requests
-    for stored in logs.ranges.records(states, partition, 0, logs.offsets.end(states, partition)):
+    for stored in logs.compacted(states, partition):
         with suppress(RecordError):  # as the owners do
             key, value = stored.key(), stored.value()
             client_id, part = session_record.decode_key(key)
@@ -119,7 +131,7 @@ def _read_partition(
                 clients[client_id].pop(part, None)
                 if not clients[client_id]:
                     del clients[client_id]
-    owner, loaded = Ownership(), set[str]()
+    owner, loaded, releases = Ownership(), set[str](), list[Release]()
     for stored in logs.ranges.records(events, partition, first_event, logs.offsets.end(events, partition)):
         with suppress(RecordError):
             client_id, _ = session_record.decode_key(stored.key())
@@ -133,4 +145,6 @@ def _read_partition(
             for effect in owner.apply(client_id, event, now_ms):
                 if isinstance(effect, Store):
                     clients[client_id][session_record.decode_key(effect.key)[1]] = effect.record
-    return clients
+                elif isinstance(effect, Release):
+                    releases.append(effect)
+    return clients, releases

@@ -1,0 +1,136 @@
+"""Reads the share groups' messages that no saved session has.
+
+They move in circles, between a group and its members, so no order of reading the places is safe. But a move writes the
+new place before it removes the message from the old one, or in the same transaction. So the backup first reads all that
+can show a removal, and only then takes the logs' ends, up to which it reads additions alone.
+"""
+
+from __future__ import annotations
+
+import itertools
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from operator import itemgetter
+
+import msgspec
+
+from admin.backup.entries import Entry, Group, Queued, SharedTopic
+from admin.backup.logs import Logs
+from admin.backup.persisted import PersistedQueues
+from contracts import shared_record, subscription_record
+from contracts.application_shares import GroupDeduplication, consumer_group, is_of_application_share
+from contracts.persisted_record import Message
+from contracts.shared_record import DispatchState, is_group, is_of_dispatcher
+from contracts.subscription_record import SubscriptionRecord
+from sluicemq.formats import headers as h
+from sluicemq.formats.errors import RecordError
+
+
+class DeviceGroups:
+    """The groups that `tbmq.msg.shared` serves."""
+
+    def __init__(self, logs: Logs, persisted: PersistedQueues, scratch: sqlite3.Connection) -> None:
+        self._logs, self._persisted, self._scratch = logs, persisted, scratch
+        scratch.executescript(
+            "CREATE TABLE shared (name TEXT, entry BLOB); CREATE INDEX names ON shared (name)"
+        )
+
+    def add(self, messages: Iterable[Message]) -> None:
+        """Queue messages for their groups."""
+        rows = ((one.filter, msgspec.msgpack.encode(Queued.of(one))) for one in messages)
+        self._scratch.executemany("INSERT INTO shared VALUES (?, ?)", rows)
+
+    def entries(self) -> Iterator[Entry]:
+        """Each group that has messages, and those. Call it once the sessions are saved."""
+        persisted = self._persisted
+        persisted.follow_shares(with_removals=True)
+        states, parked = self._read_states()
+        self.add(persisted.take_shares(parked=False))  # a member is given the oldest
+        for group in parked:
+            self.add(persisted.take(group)[0])
+        persisted.follow_shares(with_removals=False)
+        self.add(persisted.take_shares(parked=False))
+        self.add(persisted.take_shares(parked=True))
+        self.add(self._undispatched(states))
+        rows = self._scratch.execute("SELECT name, entry FROM shared ORDER BY name, rowid")
+        for group, own in itertools.groupby(rows, itemgetter(0)):
+            yield Group(group)
+            yield from (msgspec.msgpack.decode(entry, type=Queued) for _, entry in own)
+
+    def _read_states(self) -> tuple[dict[int, DispatchState], set[str]]:
+        """The dispatchers' states by partition, and the groups with parked messages."""
+        topic, states, parked = self._logs.topics.share_states, dict[int, DispatchState](), set[str]()
+        for partition in self._logs.ends(topic):
+            latest = {record.key(): record.value() for record in self._logs.compacted(topic, partition)}
+            for key, value in latest.items():
+                with suppress(RecordError):
+                    if value is None:
+                        continue
+                    if (group := shared_record.decode_state_key(key)) is None:
+                        states[partition] = shared_record.decode_state(value)
+                    else:
+                        parked.add(group)
+        return states, parked
+
+    def _undispatched(self, states: dict[int, DispatchState]) -> Iterator[Message]:
+        topic = self._logs.topics.shares
+        for partition, end in self._logs.ends(topic).items():
+            state = states.get(partition, DispatchState())
+            for one in self._logs.messages(topic, partition, state.next_offset, end):
+                is_repeat = not is_of_dispatcher(one.source_partition) and state.repeats.is_repeat(
+                    one.source_partition, one.source_offset, "", one.filter
+                )
+                if not is_repeat and is_group(one.filter) and h.first(one.headers, h.QOS) in (b"1", b"2"):
+                    yield one
+
+
+class ApplicationGroups:
+    """The groups of APPLICATIONs. Construct it before the ends of the members' topics are taken."""
+
+    def __init__(self, logs: Logs) -> None:
+        self._logs, prefix = logs, logs.topics.application_share_prefix
+        self._ends = {topic: logs.ends(topic) for topic in sorted(logs.existing) if topic.startswith(prefix)}
+        self._committed: dict[str, dict[str, dict[int, tuple[int, str]]]] = {one: {} for one in self._ends}
+        """By topic and group."""
+        for member in self._members() if self._ends else ():
+            topic, group = f"{prefix}{member.target}", member.subscribed_filter
+            if topic in self._committed and group not in self._committed[topic]:
+                name = consumer_group(logs.topics.prefix, str(member.share_group), str(member.target))
+                self._committed[topic][group] = logs.committed(name, topic)
+
+    def entries(self) -> Iterator[Entry]:
+        """Each shared-subscription topic, its groups and their messages. Call it once the sessions are saved."""
+        logs = self._logs
+        for topic, groups in self._committed.items():
+            ends = logs.ends(topic)
+            yield SharedTopic(
+                topic.removeprefix(logs.topics.application_share_prefix), len(ends), logs.retention(topic)
+            )
+            for group in sorted(groups):
+                yield Group(group, is_of_applications=True)
+                for partition, end in ends.items():
+                    yield from map(Queued.of, self._waiting(topic, partition, end, group))
+
+    def _waiting(self, topic: str, partition: int, end: int, group: str) -> Iterator[Message]:
+        """What was undispatched at the construction, and what members have returned since."""
+        start, metadata = self._committed[topic][group].get(partition, (0, ""))
+        seen, first_end = GroupDeduplication.from_text(metadata), self._ends[topic].get(partition, 0)
+        for one in self._logs.messages(topic, partition, start, end):
+            if is_of_application_share(one.source_partition):
+                if one.filter == group:
+                    yield one
+            elif one.offset < first_end and not seen.is_repeat(one.source_partition, one.source_offset):
+                yield one
+
+    def _members(self) -> Iterator[SubscriptionRecord]:
+        topic = self._logs.topics.subscriptions
+        for partition in self._logs.ends(topic):
+            members: dict[bytes | None, SubscriptionRecord] = {}
+            for record in self._logs.compacted(topic, partition):
+                members.pop(record.key(), None)
+                with suppress(RecordError):
+                    one = subscription_record.decode(record.key(), record.value() or b"")
+                    if one.share_group and one.kind == subscription_record.APPLICATION_KIND:
+                        members[record.key()] = one
+            yield from members.values()

@@ -1,0 +1,132 @@
+"""The queues of `tbmq.msg.persisted`: the store's messages, and the rest of the log in a scratch database."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+
+import msgspec
+
+from admin.backup.entries import Headers
+from admin.backup.logs import Logs
+from admin.errors import AdminError
+from contracts import persisted_record
+from contracts.partitioner import partition_of
+from contracts.persisted_log import PartitionFold, Position
+from contracts.persisted_record import Event, Message
+from contracts.shared_record import is_group
+from stores.port import ClientBacklog, Store
+
+_FOLDED_RECORDS, _FOLDED_BYTES = 20_000, 32 << 20
+
+
+class PersistedQueues:
+    """It has the messages from before its construction. The store is read later, and lacks those removed by then."""
+
+    def __init__(self, logs: Logs, store: Store | None, scratch: sqlite3.Connection) -> None:
+        self._logs, self._store, self._scratch = logs, store, scratch
+        scratch.execute("CREATE TABLE tail (key TEXT, at INTEGER, record BLOB, PRIMARY KEY (key, at))")
+        self._finished: dict[str, set[int]] = defaultdict(set)
+        self._received: dict[str, set[int]] = defaultdict(set)
+        self._cleared: dict[str, int] = {}
+        self._positions = {
+            partition: store.partition_position(partition) if store else None
+            for partition in logs.ends(logs.topics.persisted)
+        }
+        self._stored_to = {number: at.next_offset if at else 0 for number, at in self._positions.items()}
+        self._fold(lambda _: True)
+
+    def take(self, key: str) -> tuple[Iterator[Message], set[int]]:
+        """The messages of a client or group, and the offsets that await PUBCOMP.
+
+        Raises:
+            AdminError: The store has lost data.
+        """
+        stored, cleared = self._backlog(key), self._cleared.get(key, 0)
+        finished = self._finished.get(key, set())
+        received = {at for at in stored.received if at >= cleared} - finished
+        received |= self._received.get(key, set())
+        # The sink may have stored more since; the scratch database has that too.
+        wanted = range(cleared, self._stored_to[self._partition(key)])
+
+        def records() -> Iterator[tuple[int, bytes, Headers]]:
+            for one in stored.messages:
+                if one.offset in wanted and one.offset not in finished:
+                    yield one.offset, one.value, one.headers
+            yield from self._take_tail(key)
+
+        return (one for one in _decoded(key, records()) if one.offset not in received), received
+
+    def clear(self, key: str) -> None:
+        """Keep a queue that was taken from the client's next session."""
+        self._cleared[key] = self._stored_to[self._partition(key)]
+        self._received.pop(key, None)
+
+    def follow_shares(self, *, with_removals: bool) -> None:
+        """Read on to the log's present end, for share groups' messages."""
+        self._fold(lambda one: is_group(one.filter) if isinstance(one, Message) else with_removals)
+
+    def take_shares(self, *, parked: bool) -> Iterator[Message]:
+        """The share groups' messages in the log that were not taken yet: the parked ones, or those of members."""
+        for (key,) in self._scratch.execute("SELECT DISTINCT key FROM tail").fetchall():
+            if is_group(key) == parked:
+                yield from (one for one in _decoded(key, self._take_tail(key)) if is_group(one.filter))
+
+    def _partition(self, key: str) -> int:
+        return partition_of(persisted_record.encode_key(key), len(self._stored_to))
+
+    def _backlog(self, key: str) -> ClientBacklog:
+        partition = self._partition(key)
+        stored = self._store.backlog(partition, key) if self._store else ClientBacklog((), set(), None)
+        if (stored.position.next_offset if stored.position else 0) < self._stored_to[partition]:
+            raise AdminError(
+                "The session store was emptied or replaced by an older copy during the backup: run it again."
+            )
+        return stored
+
+    def _take_tail(self, key: str) -> Iterator[tuple[int, bytes, Headers]]:
+        rows = self._scratch.execute("SELECT at, record FROM tail WHERE key = ? ORDER BY at", (key,))
+        for at, record in rows:
+            yield at, *msgspec.msgpack.decode(record, type=tuple[bytes, Headers])
+        self._scratch.execute("DELETE FROM tail WHERE key = ?", (key,))
+
+    def _fold(self, is_wanted: Callable[[Message | Event], bool]) -> None:
+        topic = self._logs.topics.persisted
+        for partition, end in self._logs.ends(topic).items():
+            fold, size = PartitionFold(self._positions[partition]), 0
+            records = filter(is_wanted, self._logs.queue_records(topic, partition, fold.next_offset, end))
+            for count, record in enumerate(records, 1):
+                fold.take(record)
+                size += len(record.value) if isinstance(record, Message) else 0
+                if count % _FOLDED_RECORDS == 0 or size > _FOLDED_BYTES:
+                    fold, size = PartitionFold(self._apply(fold, partition)), 0
+            fold.skip_to(end)
+            self._positions[partition] = self._apply(fold, partition)
+
+    def _apply(self, fold: PartitionFold, partition: int) -> Position:
+        batch, scratch = fold.batch(), self._scratch
+        for key, changes in batch.clients.items():
+            if changes.cleared is not None:
+                self._cleared[key] = changes.cleared
+                self._received.pop(key, None)
+                scratch.execute("DELETE FROM tail WHERE key = ? AND at < ?", (key, changes.cleared))
+            if changes.deleted:
+                self._finished[key].update(at for at in changes.deleted if at < self._stored_to[partition])
+                self._received[key] -= changes.deleted
+            if changes.received:
+                self._received[key] |= changes.received
+            removed = ((key, at) for at in changes.deleted | changes.received)
+            scratch.executemany("DELETE FROM tail WHERE key = ? AND at = ?", removed)
+            added = (
+                (key, at, msgspec.msgpack.encode((one.value, one.headers)))
+                for at, one in changes.added.items()
+            )
+            scratch.executemany("INSERT INTO tail VALUES (?, ?, ?)", added)
+        return batch.position
+
+
+def _decoded(key: str, records: Iterable[tuple[int, bytes, Headers]]) -> Iterator[Message]:
+    encoded = persisted_record.encode_key(key)
+    found = (persisted_record.decode(at, encoded, value, headers) for at, value, headers in records)
+    return (one for one in found if isinstance(one, Message))

@@ -1,0 +1,331 @@
+"""A cluster whose components take steps in a seeded order. The owner, the dispatchers and the fold are the real ones.
+
+Every message is for all of `RECEIVERS`, and its payload is unique.
+"""
+
+import random
+from collections import defaultdict
+from functools import partial
+from itertools import count
+
+from contracts import persisted_record, session_event, session_record, shared_record, subscription_record
+from contracts.application_progress import Progress, ranges_of
+from contracts.application_shares import consumer_group, source_of
+from contracts.consumer_groups import intake_group, sessions_group
+from contracts.kafka_topics import KafkaTopics
+from contracts.partitioner import partition_of
+from contracts.persisted_log import PartitionFold
+from contracts.persisted_record import EventKind
+from contracts.publish_record import PublishRecord, encode_headers
+from contracts.session_event import (
+    APPLICATION,
+    NEVER,
+    ApplicationProgress,
+    ConnectionEnded,
+    ConnectRequested,
+    Subscribed,
+    Subscription,
+)
+from contracts.session_subscriptions import record_of
+from contracts.share_strategies import Strategies
+from contracts.will_record import Will
+from coordinator.sessions.effects import PublishWill, Release, Store
+from coordinator.sessions.ownership import Ownership
+from coordinator.sessions.releases import returned_of
+from coordinator.shares.applications.dispatch import GroupPartition
+from coordinator.shares.dispatch import SharedMessage, receiver
+from coordinator.shares.partition import DispatchedPartition
+from coordinator.shares.writing import Records
+from coordinator.subscriptions.groups import Member
+from tests.admin.backup.simulated_kafka import Partitions
+
+TOPICS = KafkaTopics("simulated")
+DEVICES, APPLICATIONS, LAMP, DASHBOARD = RECEIVERS = "$share/devices/t", "$share/apps/t", "lamp", "dashboard"
+SHARED_TOPIC = TOPICS.application_share("t")
+PARTITIONS = 2
+STEP_MS = 10
+
+
+def headers_at(qos):
+    return encode_headers(PublishRecord("t", b"", "publisher", "n", qos))
+
+
+def decoded(record, key=None):
+    return persisted_record.decode(record.offset(), key or record.key(), record.value(), record.headers())
+
+
+class SimulatedCluster:
+    def __init__(self, seed, store):
+        self.random, self.store, self.kafka = random.Random(seed), store, Partitions()
+        self.now_ms = 0
+        self.acknowledged = set()
+        """The payloads that the cluster has accepted, including the wills whose delay has begun."""
+        self.finished = {name: set() for name in RECEIVERS}
+        self.returning = 0
+        """How many members have written messages to their group, and not yet finished their own copies."""
+        self._numbers = count()
+        self._owner = Ownership()
+        self._members = {DEVICES: {}, APPLICATIONS: {}}
+        self._folds = [PartitionFold(None) for _ in range(PARTITIONS)]
+        self._done = defaultdict(set)
+        self._delayed = []
+        self._dispatched = DispatchedPartition(partition_of(DEVICES.encode(), PARTITIONS), Strategies())
+        self._shared = [
+            GroupPartition(number, source_of("id", "apps", number), group=APPLICATIONS)
+            for number in range(PARTITIONS)
+        ]
+        names = "publishes inbox delayed retained persisted shares share_states subscriptions sessions session_requests"
+        for topic in (SHARED_TOPIC, *(getattr(TOPICS, name) for name in names.split())):
+            self.kafka.create(topic, PARTITIONS)
+        # A member that stays offline keeps each group in existence.
+        clients = [self._subscriber(name) for name in RECEIVERS]
+        for client in clients:
+            while next(client) != "subscribed":
+                self._own()
+        clients += [self._member(group) for group in (DEVICES, APPLICATIONS) * 2] + [self._leaving_wills()]
+        self._steps = [
+            *(partial(next, client) for client in clients),
+            *(self._publish, self._take_inbox, self._publish_delayed, self._route, self._own, self._sink),
+            *(self._dispatch, self._unpark, self.commit_position, self._dispatch_to_applications),
+        ]
+        self.change_speeds()
+
+    def change_speeds(self):
+        """Let other components fall behind."""
+        self._speeds = [self.random.choice((1, 5, 10)) for _ in self._steps]
+
+    def run(self, steps):
+        for step in self.random.choices(self._steps, self._speeds, k=steps):
+            self.now_ms += STEP_MS
+            step()
+
+    def route_all(self):
+        for partition in range(PARTITIONS):
+            self._route(partition, 1_000_000)
+
+    def commit_position(self):
+        number, checkpoint = self._dispatched.number, self._dispatched.checkpoint()
+        key = shared_record.encode_state_key(number)
+        self.kafka.produce(TOPICS.share_states, checkpoint.value, key, partition=number)
+        checkpoint.committed()
+
+    # publishing
+
+    def _publish(self):
+        payload, headers = b"m%d" % next(self._numbers), headers_at(self.random.choice((1, 1, 2)))
+        topic = self.random.choice((TOPICS.publishes, TOPICS.publishes, TOPICS.inbox))
+        key = self.random.choice((b"t", b"$delayed/1/t")) if topic == TOPICS.inbox else b"t"
+        self.kafka.produce(topic, payload, key, headers, self._any_partition())
+        self.acknowledged.add(payload)
+
+    def _take_inbox(self):
+        for one in self.kafka.consume(intake_group(TOPICS.prefix), TOPICS.inbox, self._any_partition(), 2):
+            if one.key() == b"t":
+                self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
+            else:
+                self.kafka.produce(TOPICS.delayed, one.value(), b"t\0" + one.value(), one.headers())
+                self._delayed.append(one)
+
+    def _publish_delayed(self):
+        if self._delayed:
+            one = self._delayed.pop(0)
+            self.kafka.produce(TOPICS.delayed, None, b"t\0" + one.value())
+            self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
+
+    def _route(self, partition=None, most=4):
+        source = self._any_partition() if partition is None else partition
+        records = self.kafka.consume("router", TOPICS.publishes, source, most)
+        for one in records * self.random.choice((1, 1, 2)):  # overlapping generations repeat
+            headers = [*one.headers(), ("topic", b"t"), ("id", b"%d:%d" % (source, one.offset()))]
+            for topic, key, filter in (
+                (TOPICS.persisted, LAMP, "t"),
+                (TOPICS.application(DASHBOARD), str(source), "t"),
+                (TOPICS.shares, DEVICES, DEVICES),
+                (SHARED_TOPIC, str(source), "t"),
+            ):
+                self.kafka.produce(topic, one.value(), key.encode(), [*headers, ("filter", filter.encode())])
+
+    # coordinators and the sink
+
+    def _own(self):
+        group = sessions_group(TOPICS.prefix)
+        for one in self.kafka.consume(group, TOPICS.session_requests, self._any_partition(), 8):
+            event = session_event.decode_event(one.value(), one.headers())
+            self._commit(self._owner.apply(one.key().decode(), event, self.now_ms))
+        self._commit(self._owner.expire(self.now_ms))
+
+    def _commit(self, effects):
+        for effect in effects:
+            if isinstance(effect, Store):
+                record, (client_id, _) = effect.record, session_record.decode_key(effect.key)
+                value, headers = record and session_record.encode(record), session_record.headers_of(record)
+                partition = partition_of(client_id.encode(), PARTITIONS)
+                self.kafka.produce(TOPICS.sessions, value, effect.key, headers, partition)
+                if getattr(record, "due_at_ms", None):
+                    self.acknowledged.add(record.will.payload)
+            elif isinstance(effect, Release):
+                for one in returned_of(effect, self._queue(effect.client_id)):
+                    self._return(one)
+                self._log_event(effect.client_id, EventKind.CLEARED)
+            elif isinstance(effect, PublishWill):
+                self.kafka.produce(TOPICS.publishes, effect.stored.will.payload, b"t", headers_at(1))
+                self.acknowledged.add(effect.stored.will.payload)
+
+    def _dispatch(self):
+        partition, start = self._dispatched, self._dispatched.next_offset
+        partition.take(self.kafka.read(TOPICS.shares, partition.number, start, start + 6))
+        self._write(partition.dispatch.plan(lambda group: list(self._members[group].values())))
+        partition.dispatch.planned()
+
+    def _unpark(self):
+        dispatch, member = self._dispatched.dispatch, receiver(list(self._members[DEVICES].values()))
+        if member and dispatch.parked:
+            parked = [(m.offset, SharedMessage(DEVICES, 2, m.value, m.headers)) for m in self._queue(DEVICES)]
+            self._write(dispatch.give(DEVICES, parked[:6], member, is_last=len(parked) <= 6))
+            dispatch.given()
+
+    def _write(self, writes):
+        Records(TOPICS, None).write(self.kafka, [(self._dispatched, writes)], {})
+        if not self._dispatched.may_append(writes):
+            self.commit_position()
+
+    def _dispatch_to_applications(self):
+        online = [one.client_id for one in self._members[APPLICATIONS].values() if one.is_online]
+        if not online:
+            return
+        shared = self.random.choice(self._shared)
+        for record in self.kafka.read(SHARED_TOPIC, shared.number, shared.next_offset)[:6]:
+            if one := shared.take(record.offset(), record.value(), record.headers()):
+                headers = shared_record.encode_dispatched(one.headers, one.source, one.offset, APPLICATIONS)
+                self.kafka.produce(TOPICS.application(self.random.choice(online)), one.value, b"", headers)
+        offsets = self.kafka.committed[consumer_group(TOPICS.prefix, "apps", "t")]
+        offsets[SHARED_TOPIC, shared.number] = shared.next_offset, shared.deduplication.to_text()
+
+    def _sink(self):
+        if self.store is not None and self.random.random() < 0.3:
+            partition = self._any_partition()
+            fold = self._fold(partition, PartitionFold(self.store.partition_position(partition)))
+            if fold.clients:
+                self.store.write(partition, fold.batch())
+
+    # clients and their nodes; each `yield` ends a step
+
+    def _subscriber(self, name):
+        is_group, is_application = name in self._members, name in (APPLICATIONS, DASHBOARD)
+        client_id = f"offline{next(self._numbers)}" if is_group else name
+        connection = yield from self._connect(client_id, is_application, name if is_group else "t")
+        if is_group:
+            self._set_online(name, client_id, False)
+        while True:
+            yield "subscribed"
+            if not is_group:
+                self._acknowledge(name, client_id, connection)
+
+    def _member(self, group):
+        """Takes a few messages and leaves, again and again. Now and then a new client takes its place."""
+        client_id = None
+        while True:
+            client_id = client_id or f"member{next(self._numbers)}"
+            connection = yield from self._connect(client_id, group == APPLICATIONS, group)
+            self._set_online(group, client_id, True)
+            for _ in range(self.random.randrange(6)):
+                yield
+                self._acknowledge(group, client_id, connection)
+            self._set_online(group, client_id, False)
+            yield
+            expiry = self.random.choice((NEVER, NEVER, 0, 1))
+            # The owner returns the queue of a DEVICE whose session ends.
+            if self.random.random() < 0.5 or (group == APPLICATIONS and expiry != NEVER):
+                for one in (unsent := self._queue(client_id)):
+                    self._return(one)
+                self.returning += 1
+                yield
+                self._finish(client_id, connection, unsent)
+                self.returning -= 1
+            self._send(client_id, ConnectionEnded("n", "b", connection, expiry, self.now_ms))
+            if expiry != NEVER:
+                client_id = None
+            yield from range(self.random.randrange(1, 8))
+
+    def _leaving_wills(self):
+        while True:
+            client_id = f"will{next(self._numbers)}"
+            will = Will("t", client_id.encode(), tuple(headers_at(1)), delay=2)
+            connection = yield from self._connect(client_id, False, "other", will)
+            expiry = self.random.choice((1, 3, NEVER))
+            self._send(
+                client_id, ConnectionEnded("n", "b", connection, expiry, self.now_ms, is_will_left=True)
+            )
+            yield from range(8)
+
+    def _connect(self, client_id, is_application, filter, will=None):
+        connection, kind = f"c{next(self._numbers)}", APPLICATION if is_application else "DEVICE"
+        self._send(
+            client_id, ConnectRequested("n", "b", connection, False, NEVER, 5, kind, self.now_ms, will=will)
+        )
+        while getattr(self._owner.session(client_id), "connection", None) != connection:
+            yield
+        subscription = Subscription(filter, 2)
+        if is_application:
+            self.kafka.create(TOPICS.application(client_id), 1)
+            self._finish(client_id, connection, [])
+            record = record_of(client_id, "n", subscription, subscription_record.APPLICATION_KIND)
+            key = subscription_record.encode_key(client_id, filter)
+            self.kafka.produce(
+                TOPICS.subscriptions, subscription_record.encode_value(record), key, partition=0
+            )
+        self._send(client_id, Subscribed("n", connection, (subscription,)))
+        return connection
+
+    def _set_online(self, group, client_id, is_online):
+        self._members[group][client_id] = Member(client_id, "n", 2, True, is_online)
+
+    def _acknowledge(self, name, client_id, connection):
+        if self.random.random() < 0.3 and (queue := self._queue(client_id)):
+            first = queue[0]
+            self._finish(client_id, connection, [one for one in queue if one.headers == first.headers])
+            self.finished[name].add(first.value)
+
+    def _return(self, message):
+        topic, headers = TOPICS.shares, message.headers
+        if message.filter == APPLICATIONS:
+            topic, source = SHARED_TOPIC, source_of("", "n", 0)
+            headers = shared_record.encode_dispatched(headers, source, next(self._numbers), APPLICATIONS)
+        self.kafka.produce(topic, message.value, message.filter.encode(), headers)
+
+    def _finish(self, client_id, connection, messages):
+        offsets = [one.offset for one in messages]
+        if TOPICS.application(client_id) in self.kafka.logs:
+            done = self._done[client_id]
+            done.update(offsets)
+            floor = next(at for at in count() if at not in done)
+            progress = Progress(floor, acked=ranges_of(sorted(at for at in done if at > floor)))
+            self._send(client_id, ApplicationProgress(connection, progress))
+        else:
+            self._log_event(client_id, EventKind.ACKED, offsets)
+
+    # the logs
+
+    def _queue(self, key):
+        if not shared_record.is_group(key) and (topic := TOPICS.application(key)) in self.kafka.logs:
+            records = self.kafka.read(topic, 0)
+            return [decoded(one, key.encode()) for one in records if one.offset() not in self._done[key]]
+        partition = partition_of(key.encode(), PARTITIONS)
+        changes = self._fold(partition, self._folds[partition]).clients.get(key)
+        return list(changes.added.values()) if changes else []
+
+    def _fold(self, partition, fold):
+        for record in self.kafka.read(TOPICS.persisted, partition, fold.next_offset):
+            fold.take(decoded(record))
+        return fold
+
+    def _log_event(self, key, kind, offsets=()):
+        value, headers = persisted_record.encode_event(kind, offsets)
+        self.kafka.produce(TOPICS.persisted, value, key.encode(), headers)
+
+    def _send(self, client_id, event):
+        value, headers = session_event.encode(event), session_event.headers_of(event)
+        self.kafka.produce(TOPICS.session_requests, value, client_id.encode(), headers)
+
+    def _any_partition(self):
+        return self.random.randrange(PARTITIONS)

@@ -1,0 +1,101 @@
+"""`save` on a cluster that keeps moving messages between any two of its reads."""
+
+from collections import Counter
+from contextlib import closing
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from admin.backup import folder, logs, persisted, saving
+from admin.backup.entries import Group, Queued, Session
+from admin.errors import AdminError
+from contracts.ordering import OrderingRules
+from stores import open_store
+from tests.admin.backup.simulated_cluster import RECEIVERS, TOPICS, SimulatedCluster
+from tests.admin.backup.simulated_kafka import Readers
+
+
+@pytest.fixture
+def simulated(seed, tmp_path):
+    with closing(open_store(f"sqlite:///{tmp_path}/store.db")) as store:
+        cluster = SimulatedCluster(seed, store if seed % 5 else None)
+        cluster.run(400)
+        cluster.change_speeds()
+        yield cluster
+
+
+def rest():
+    """Nothing happens."""
+
+
+@pytest.fixture
+def save(simulated, tmp_path, monkeypatch):
+    """Take a backup that calls `pause` before each request to Kafka or the store."""
+
+    def save(pause):
+        def paused(name):
+            return lambda *arguments: pause() or getattr(simulated.store, name)(*arguments)
+
+        compacted = TOPICS.sessions, TOPICS.share_states, TOPICS.subscriptions, TOPICS.delayed
+        readers = Mock(return_value=Readers(simulated.kafka, pause, compacted))
+        settings = SimpleNamespace(settings={}, rules=OrderingRules(), reports=list, read=lambda: settings)
+        for module, name, value in (
+            (logs, "Offsets", readers),
+            (logs, "RangeReader", readers),
+            (saving, "Inspector", readers),
+            (saving, "SettingsLog", lambda *_: settings),
+            (saving, "record_limit", lambda *_: 8 << 20),
+            (saving, "epoch_ms", lambda: simulated.now_ms),
+            (saving, "_running_nodes", lambda _: ["n"] if pause is not rest else []),
+            (saving, "_await_router", lambda *_: simulated.route_all()),
+            (persisted, "_FOLDED_RECORDS", 7),
+        ):
+            monkeypatch.setattr(module, name, value)
+        store = SimpleNamespace(backlog=paused("backlog"), partition_position=paused("partition_position"))
+        saving.save(tmp_path / "backup", None, TOPICS, simulated.store and store, None, 1, print)
+        return deliveries(folder.Reader(tmp_path / "backup", print))
+
+    return save
+
+
+def deliveries(backup):
+    """By receiver, how often a restored cluster would deliver each payload."""
+    unrouted = [one.payload for part in (folder.INBOX, folder.DELAYED) for one in backup.entries(part)]
+    queued, owners = {name: [] for name in RECEIVERS}, []
+    for entry in (*backup.entries(folder.GROUPS), *backup.entries(folder.SESSIONS)):
+        if isinstance(entry, Group):
+            owners.append(entry.filter)
+        elif isinstance(entry, Session):
+            owners.append(entry.client_id)
+            unrouted += [entry.will.payload] if entry.will else []
+        elif isinstance(entry, Queued):
+            queued[entry.filter if entry.filter in queued else owners[-1]].append(entry.payload)
+    assert len(owners) == len(set(owners)), "a repeated restore clears a queue before it fills it"
+    return {name: Counter(unrouted + payloads) for name, payloads in queued.items()}
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_a_live_backup_has_all_that_was_acknowledged_before_it(simulated, save):
+    acknowledged = set(simulated.acknowledged)
+    saved = save(lambda: simulated.run(simulated.random.choices((0, 3, 80), (8, 3, 1))[0]))
+    lost = {name: sorted(acknowledged - simulated.finished[name] - set(saved[name])) for name in RECEIVERS}
+    assert not any(lost.values()), f"lost: {lost}"
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_backup_at_rest_has_each_unfinished_message_once(simulated, save):
+    while simulated.returning:
+        simulated.run(1)
+    simulated.commit_position()
+    for name, saved in save(rest).items():
+        assert set(saved) & simulated.acknowledged == simulated.acknowledged - simulated.finished[name]
+        assert max(saved.values(), default=1) == 1
+
+
+@pytest.mark.parametrize("seed", [1])
+def test_a_store_that_goes_back_fails_the_backup(simulated, save, tmp_path, monkeypatch):
+    with closing(open_store(f"sqlite:///{tmp_path}/replica.db")) as replica:
+        monkeypatch.setattr(simulated.store, "backlog", replica.backlog)
+        with pytest.raises(AdminError, match="older copy"):
+            save(rest)
