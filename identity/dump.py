@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 import itertools
+import json
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from sqlalchemy import delete, func, insert, select
+from sqlalchemy import Connection, delete, func, insert, select
 
 from identity.database import BATCH_ROWS, Database
 from identity.errors import InvalidError
@@ -31,20 +33,25 @@ def dump_rows(database: Database) -> Iterator[Row]:
 def is_unused(database: Database) -> bool:
     """Whether nobody has added users, credentials or anything else."""
     with database.read_connection() as connection:
-        tables = (table for name, table in _TABLES.items() if name not in _FILLED_BY_ITSELF)
-        return all(connection.execute(select(table).limit(1)).first() is None for table in tables)
+        return _is_unused(connection)
+
+
+def is_loaded(database: Database, rows: Iterable[Row]) -> bool:
+    """Whether it is in use, with exactly these users, credentials and so on."""
+    return not is_unused(database) and _digest(dump_rows(database)) == _digest(rows)
 
 
 def load_rows(database: Database, rows: Iterable[Row]) -> None:
-    """Replace the content in one transaction. The audit trail keeps its own entries too.
+    """Fill an unused database in one transaction. The audit trail keeps its own entries too.
 
     Raises:
-        InvalidError: A row is of a newer schema.
+        InvalidError: The database is in use, or a row is of a newer schema.
     """
     with database.writing() as session:
-        for name, table in _TABLES.items():
-            if name != _AUDIT:
-                session.execute(delete(table))
+        session.execute(delete(RevisionRow))  # first: every change locks one of these rows
+        session.execute(delete(UnauthorizedRow))
+        if not _is_unused(session.connection()):
+            raise InvalidError("the identity database is in use: give an empty one")
         for name, group in itertools.groupby(rows, lambda row: row[0]):
             while batch := [values for _, values in itertools.islice(group, BATCH_ROWS)]:
                 if name not in _TABLES or not batch[0].keys() <= set(_TABLES[name].columns.keys()):
@@ -59,3 +66,14 @@ def load_rows(database: Database, rows: Iterable[Row]) -> None:
                     session.execute(
                         select(func.setval(sequence, func.coalesce(func.max(column), 0) + 1, False))
                     )
+
+
+def _is_unused(connection: Connection) -> bool:
+    tables = (table for name, table in _TABLES.items() if name not in _FILLED_BY_ITSELF)
+    return all(connection.execute(select(table).limit(1)).first() is None for table in tables)
+
+
+def _digest(rows: Iterable[Row]) -> int:
+    """A sum of hashes, because each server returns rows in its own order."""
+    texts = (json.dumps(row, sort_keys=True) for row in rows if row[0] not in _FILLED_BY_ITSELF)
+    return sum(int.from_bytes(hashlib.sha256(text.encode()).digest()) for text in texts)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from admin.backup import folder
 from admin.backup.entries import Entry, Group, Headers, Message, Queued, Row, Session, SharedTopic
@@ -36,7 +37,7 @@ from contracts.session_subscriptions import record_of
 from contracts.shared_record import RESTORED, encode_state_key, is_group
 from contracts.will_record import Will
 from identity.database import Database
-from identity.dump import load_rows
+from identity.dump import is_loaded, load_rows
 from kafkaio import KafkaConnection, KafkaError
 from kafkaio import Message as Record
 from kafkaio.clients import new_producer
@@ -85,13 +86,12 @@ def restore(
         database = None
     with admin_errors(), topic_administration(kafka) as administration:
         target = Target(administration, topics, backup.manifest)
+        if database is not None and target.is_repeated and is_loaded(database, _rows(backup)):
+            database = None
         target.check(partitions, store, database)
         rules = target.begin(partitions, replication, notify)
         if database is not None:
-            load_rows(
-                database,
-                ((one.table, one.values) for one in backup.entries(folder.IDENTITY) if isinstance(one, Row)),
-            )
+            load_rows(database, _rows(backup))
         logs = _Logs(administration, target.is_repeated)
         partitioner = TopicPartitioner(rules, logs.partitions(topics.publishes))
         _restore_messages(backup, logs, topics, partitioner)
@@ -101,6 +101,10 @@ def restore(
         logs.finish()
         target.finish()
     return backup.manifest
+
+
+def _rows(backup: Reader) -> Iterator[tuple[str, dict[str, Any]]]:
+    return ((one.table, one.values) for one in backup.entries(folder.IDENTITY) if isinstance(one, Row))
 
 
 class _Logs:

@@ -8,7 +8,7 @@ from admin.errors import AdminError
 from admin.kafka_topics import TopicAdministration
 from admin.topic_audit import DEFAULT_PARTITIONS, shared_topics
 from admin.topic_ordering import establish_rules
-from contracts.cluster_settings import RESTORE, RecordedSetting
+from contracts.cluster_settings import RESTORE, STORE, RecordedSetting
 from contracts.kafka_topics import KafkaTopics
 from contracts.ordering import OrderingRules
 from identity.database import Database
@@ -57,19 +57,17 @@ class Target:
                 f"{topics.publishes} has {publishes.partitions} partitions, not {partitions}:"
                 " use another --topic-prefix."
             )
-        if self.is_repeated:
-            return
         used = [
             (name, number)
             for name, one in found.items()
             if name != topics.states
             for number in range(one.partitions)
         ]
-        if used and any(Offsets(self.kafka, committed=False).ends_of(used).values()):
+        if used and not self.is_repeated and any(Offsets(self.kafka, committed=False).ends_of(used).values()):
             raise AdminError(
                 f"{where} is in use, because its topics have records: use another --topic-prefix."
             )
-        if store is not None and (IdentifiedStore(store, "").read_id() or store.partition_position(0)):
+        if store is not None and self._is_in_use(store):
             raise AdminError(
                 "The session store is in use: give an empty one, or for Redis another --topic-prefix."
             )
@@ -99,3 +97,10 @@ class Target:
     def finish(self) -> None:
         """Let nodes start."""
         Agreement(self._log.read()).change(RecordedSetting(RESTORE, "", _AUTHOR))
+
+    def _is_in_use(self, store: Store) -> bool:
+        """This cluster's own sink may have run since an earlier attempt; it will apply the next one too."""
+        store_id, own = IdentifiedStore(store, "").read_id(), self._log.settings.get(STORE)
+        if self.is_repeated and own and own.value == store_id:
+            return False
+        return bool(store_id or store.partition_position(0))

@@ -6,7 +6,7 @@ import pytest
 
 from identity.audit import CLI, AuditTrail
 from identity.database import BATCH_ROWS
-from identity.dump import dump_rows, is_unused, load_rows
+from identity.dump import dump_rows, is_loaded, is_unused, load_rows
 from identity.errors import InvalidError
 from identity.logins import Logins
 from identity.users import Users
@@ -27,18 +27,19 @@ def test_a_copy_is_whole_and_can_be_added_to(database, both):
     rows += [["audit_entry", entry | {"id": f"{number:032}"}] for number in range(BATCH_ROWS + 1)]
     assert (is_unused(database), is_unused(both)) == (False, True)
 
-    for _ in range(2):
-        load_rows(both, rows)
+    load_rows(both, rows)
+    assert is_loaded(both, rows)
     assert sorted(saved(both), key=str) == sorted(rows, key=str)
     assert Users(both).authenticate("änn", PASSWORD)
     assert Logins(both).find(token).user == "änn"
     assert [AuditTrail(both).count(text) for text in ("100% ", "1%😀")] == [BATCH_ROWS + 2, 0]
     Users(both).add("bob", PASSWORD)
     assert Users(both).count() == 2
+    assert not is_loaded(both, rows)
 
 
 def test_rows_of_a_newer_schema_change_nothing(database):
-    Users(database).add("ann", PASSWORD)
+    before = saved(database)
     with pytest.raises(InvalidError, match="upgrade"):
         load_rows(database, [("admin_user", {"new_column": 1})])
-    assert Users(database).count() == 1
+    assert saved(database) == before
