@@ -297,6 +297,11 @@ class KafkaTopics(MessageTopics):
             self.of_router(),
         ]
 
+    def is_target(self, name: str) -> bool:
+        """Whether routes can lead to this Kafka topic."""
+        prefixes = (self.downlink_prefix, self.application_prefix)
+        return name.startswith(prefixes) or name in (self.persisted, self.shares)
+
     def of_router(self) -> KafkaTopic:
         """The topic of `router`; a router creates it if it is missing."""
         return KafkaTopic(self.router, len(router_record.PARTITIONS), dict(_COMPACTED))

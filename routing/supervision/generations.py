@@ -4,7 +4,7 @@ A real-time batch sees the route table as of its start, and Spark pauses for up 
 does not end, and a changed table is loaded by a new *generation*: a query with its own checkpoint, started while its
 predecessor still runs.
 
-1. Generation n runs. Markers go through each source partition to every target topic (drain_barrier.py).
+1. Generation n runs. Markers go through each source partition to every target topic (kafkaio/drain_barrier.py).
 2. All markers are answered, so n has written everything before their offsets, S. (One task handles each source
    partition, and Kafka preserves order within a partition.)
 3. S is stored in Kafka as the *position* (router_log.py). After a crash, any router continues from there.

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from pyspark.sql.streaming.query import StreamingQuery
 
+from kafkaio.drain_barrier import DrainBarrier
 from routing.errors import QueryError
-from routing.supervision.drain_barrier import DrainBarrier
 from routing.supervision.generations import SourceOffsets
 
 SECONDS_TO_ANSWER = 10.0

@@ -5,10 +5,10 @@ from __future__ import annotations
 from contracts.kafka_topics import KafkaTopics
 from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS
 from kafkaio import Kafka, KafkaException
+from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.topics import TopicRejectedError, create_topics, partition_count
 from routing.errors import CheckpointError, RouteTableError
 from routing.routes.kafka import RouteLog
-from routing.supervision.driver_writer import Record, driver_writer
 from routing.supervision.generations import Position
 from sluicemq.formats.errors import RecordError
 from sluicemq.kafka.errors import KafkaNotReadyError

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from contracts import state_record
 from contracts.state_record import RouterState
 from contracts.wall_clock import epoch_ms
+from kafkaio.driver_writer import driver_writer
 from kafkaio.state_reporter import INTERVAL_SECONDS, StateReporter
-from routing.supervision.driver_writer import driver_writer
 from routing.supervision.supervisor import Supervisor
 from telemetry.health import Health
 from telemetry.version import installed_version

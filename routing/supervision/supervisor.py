@@ -31,10 +31,10 @@ from pyspark.sql.streaming.query import StreamingQuery
 
 from contracts.kafka_topics import KafkaTopics
 from kafkaio import Kafka
+from kafkaio.drain_barrier import DrainBarrier
 from routing.access import check_router_access
 from routing.errors import HooksError, QueryError, RouterFailedError, RouteTableError
 from routing.failures import Failure
-from routing.supervision.drain_barrier import DrainBarrier
 from routing.supervision.election import Election
 from routing.supervision.hooks_file import HooksFile
 from routing.supervision.metrics import RouterMetrics

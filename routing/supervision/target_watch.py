@@ -79,7 +79,7 @@ class TargetWatch:
         weak = {
             name: state
             for name, state in replicas.items()
-            if state.in_sync < min(state.assigned, source.in_sync) and is_target(self._topics, name)
+            if state.in_sync < min(state.assigned, source.in_sync) and self._topics.is_target(name)
         }
         required: dict[str, str] = {}
         # Without DescribeConfigs, only a missing leader is detected.
@@ -88,9 +88,3 @@ class TargetWatch:
                 "min.insync.replicas", [name for name in weak if weak[name].in_sync]
             )
         return frozenset(name for name, state in weak.items() if state.in_sync < int(required.get(name, 1)))
-
-
-def is_target(topics: KafkaTopics, name: str) -> bool:
-    """Whether routes can lead to this Kafka topic."""
-    prefixes = (topics.downlink_prefix, topics.application_prefix)
-    return name.startswith(prefixes) or name in (topics.persisted, topics.shares)

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from kafkaio import KafkaException
-from routing.supervision.drain_barrier import DrainBarrier
+from kafkaio.drain_barrier import DrainBarrier
 from routing.supervision.router_stats import STANDBY, WAITING
 from routing.supervision.supervisor import Supervisor
 from sluicemq.kafka.timeouts import round_trip

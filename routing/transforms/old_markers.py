@@ -1,4 +1,4 @@
-"""Keeps a new generation from answering the markers of an earlier one (routing/supervision/drain_barrier.py)."""
+"""Keeps a new generation from answering the markers of an earlier one (kafkaio/drain_barrier.py)."""
 
 from __future__ import annotations
 

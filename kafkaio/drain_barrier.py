@@ -1,6 +1,6 @@
 """The drain barrier: proves, from Kafka alone, how far a router generation has written.
 
-A marker is a probe written by the driver. Its answer follows everything that the same source partition's task wrote to
+A marker is a probe from the router or a backup. Its answer follows all that its source partition's task wrote to
 that target partition earlier. Markers are answered in every downlink, in every partition of the persisted and share
 logs, and in every application topic (in a shared one, only in the partition that the source partition maps to). Once
 all answers from all source partitions have arrived, everything before the markers is routed. The answers in downlinks
@@ -33,9 +33,8 @@ from contracts.routed_record import decode_route
 from kafkaio import Consumer, Kafka, KafkaException, Message, TopicPartition
 from kafkaio.batches import poll_batch
 from kafkaio.clients import new_consumer
+from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.offsets import Offsets
-from routing.supervision.driver_writer import Record, driver_writer
-from routing.supervision.target_watch import is_target
 from sluicemq.formats.errors import RecordError
 from sluicemq.formats.headers import Headers
 from sluicemq.kafka.timeouts import round_trip
@@ -132,6 +131,14 @@ class DrainBarrier:
             return None
         return offsets
 
+    def are_queues_routed(self, seconds: float) -> bool:
+        """Whether the messages so far reach all targets other than downlinks in time; False after a Kafka error."""
+        try:
+            self._prove(set(itertools.filterfalse(self._is_node, self._targets())), None, seconds)
+        except (KafkaException, _MarkerTimeoutError):
+            return False
+        return True
+
     def is_live(self, generation: int, seconds: float) -> bool:
         """Whether a generation has caught up: as `probe`, but False if Kafka is unavailable."""
         try:
@@ -165,7 +172,7 @@ class DrainBarrier:
     def _targets(self) -> set[str]:
         """List the Kafka topics, and return those that the generation writes to."""
         self._partitions = self._offsets.topics()
-        return {name for name in self._partitions if is_target(self.topics, name)} - set(self.skipped)
+        return {name for name in self._partitions if self.topics.is_target(name)} - set(self.skipped)
 
     def _nodes(self) -> set[str]:
         return set(filter(self._is_node, self._targets()))

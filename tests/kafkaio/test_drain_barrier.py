@@ -8,10 +8,11 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from bench.relay import KafkaRelay
+from contracts.kafka_topics import KafkaTopics
 from contracts.routed_record import TOPIC
+from kafkaio import drain_barrier
 from kafkaio.clients import new_consumer, new_producer
-from routing.supervision import drain_barrier
-from routing.supervision.drain_barrier import DrainBarrier
+from kafkaio.drain_barrier import DrainBarrier
 from sluicemq.formats import headers as h
 from sluicemq.formats.message_table import PROBE_KEY
 from sluicemq.kafka.timeouts import RoundTrip
@@ -44,6 +45,11 @@ def answering(kafka, topics):
     finally:
         stopping.set()
         thread.join()
+
+
+@pytest.fixture
+def topics(unique):
+    return KafkaTopics(unique("barrier"))
 
 
 @pytest.fixture
