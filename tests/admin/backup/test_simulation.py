@@ -48,7 +48,7 @@ def save(simulated, tmp_path, monkeypatch):
             (saving, "record_limit", lambda *_: 8 << 20),
             (saving, "epoch_ms", lambda: simulated.now_ms),
             (saving, "_running_nodes", lambda _: ["n"] if pause is not rest else []),
-            (saving, "_await_router", lambda *_: simulated.route_all()),
+            (saving, "await_router", lambda *_: simulated.route_all()),
             (persisted, "_FOLDED_RECORDS", 7),
         ):
             monkeypatch.setattr(module, name, value)

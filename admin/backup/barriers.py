@@ -1,0 +1,89 @@
+"""Waits until the acknowledged messages have left the uplinks and `tbmq.msg.all`, which a backup does not save."""
+
+from __future__ import annotations
+
+import time
+from contextlib import closing, suppress
+
+from admin.backup.folder import Notify
+from admin.backup.logs import Logs
+from admin.cluster.uplinks import unforwarded_records
+from admin.errors import AdminError
+from contracts import typed_json
+from contracts.router_record import POSITIONS, PositionRecord
+from kafkaio.drain_barrier import DrainBarrier
+from kafkaio.edge_records import read_edges
+from sluicemq.formats.errors import RecordError
+
+_POLL_SECONDS = 0.5
+_FIRST_ATTEMPT_SECONDS = 10.0
+"""Markers are sent again, because a new generation skips earlier ones. Each attempt waits twice as long."""
+
+
+def await_uplinks(logs: Logs, seconds: float) -> set[str]:
+    """Wait until the edges' messages so far are forwarded. Returns the edges whose messages are not."""
+    kafka, topics, deadline = logs.kafka, logs.topics, time.monotonic() + seconds
+    uplinks = [(name, 0) for name in logs.existing if name.startswith(topics.uplink_prefix)]
+    ends = logs.offsets.ends_of(uplinks) if uplinks else {}
+    waiting = {name.removeprefix(topics.uplink_prefix): end for (name, _), end in ends.items()}
+    while waiting:
+        edges = read_edges(kafka, topics)
+        waiting = {
+            node: end
+            for node, end in waiting.items()
+            if (node not in edges or edges[node].state.next_offset < end)
+            and unforwarded_records(kafka, topics, node, edges.get(node))
+        }
+        if not waiting or time.monotonic() >= deadline:
+            break
+        time.sleep(_POLL_SECONDS)
+    return set(waiting)
+
+
+def await_router(logs: Logs, seconds: float, notify: Notify) -> None:
+    """Wait until the messages so far are in every topic that holds queues.
+
+    Raises:
+        AdminError: They are not within `seconds`.
+    """
+    has_node = any(name.startswith(logs.topics.downlink_prefix) for name in logs.existing)
+    if not has_node and _position(logs) is None:  # the cluster has never run
+        return
+    notify("Waiting for the router")
+    deadline, attempt_seconds = time.monotonic() + seconds, _FIRST_ATTEMPT_SECONDS
+    with closing(DrainBarrier(logs.kafka, logs.topics, lambda: time.monotonic() > deadline)) as barrier:
+        while True:
+            if not (held := _held_back(logs)):
+                if barrier.are_queues_routed(attempt_seconds):
+                    return
+                attempt_seconds *= 2
+            if time.monotonic() > deadline:
+                raise _not_routed(held, seconds)
+            time.sleep(_POLL_SECONDS)
+
+
+def _held_back(logs: Logs) -> list[str]:
+    """The topics with queues whose backlog is still in `tbmq.msg.all`."""
+    names = [*position.paused, *position.resumed] if (position := _position(logs)) else []
+    return sorted(name for name in names if not name.startswith(logs.topics.downlink_prefix))
+
+
+def _position(logs: Logs) -> PositionRecord | None:
+    end = logs.ends(logs.topics.router).get(POSITIONS, 0)
+    record = logs.ranges.first(logs.topics.router, POSITIONS, max(end - 1, 0), end)
+    with suppress(RecordError):  # the markers decide
+        if record is not None and (value := record.value()) is not None:
+            return typed_json.load(PositionRecord, value, "the position")
+    return None
+
+
+def _not_routed(held: list[str], seconds: float) -> AdminError:
+    problem, remedy = f"has not caught up within {seconds:g} s", "start it"
+    if held:
+        others = f" and {len(held) - 1} more" if held[1:] else ""
+        problem = f"holds back the messages for {held[0]}{others}"
+        remedy = "bring Kafka's replicas back in sync"
+    return AdminError(
+        f"The router {problem}, so queues may lack acknowledged messages:"
+        f" {remedy}, raise --router-timeout, or set that to 0 to save them as they are."
+    )
