@@ -44,6 +44,7 @@ class SettingsCheck:
             self.store_id = agreement.join(config.node, client_types, None, has_database=has_database)
             return
         with closing(open_store(url, prefix=config.topic_prefix)) as opened:
+            opened.check_requirements(writes=False)
             store = IdentifiedStore(opened, url)
             self.store_id = agreement.join(config.node, client_types, store, has_database=has_database)
 

@@ -109,6 +109,7 @@ def persisted_sink(settings: Settings) -> Sink:
             topic=settings.topics.persisted,
             open=lambda: PersistedDestination(settings.store, settings.kafka, settings.topics),
             scratch=spark.conf.get("spark.local.dir", None),
+            tidy_seconds=settings.store.limits.tidy_seconds,
             verify=StoreAgreement(settings.store, settings.kafka, settings.topics).verify,
         )
 

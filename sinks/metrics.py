@@ -53,6 +53,15 @@ class SinkCollector(Collector):
         yield self._counters(
             "query_restarts", "Queries started after the first one.", lambda one: one.restarts
         )
+        expired = CounterMetricFamily(
+            PREFIX + "expired",
+            "Queued messages deleted because they were too old.",
+            labels=["sink", "reason"],
+        )
+        for sink, (supervisor, _) in self._sinks.items():
+            expired.add_metric([sink, "ttl"], supervisor.progress.past_ttl)
+            expired.add_metric([sink, "message_expiry"], supervisor.progress.total.expired)
+        yield expired
         lag = GaugeMetricFamily(
             PREFIX + "lag_records",
             "Partition end offset minus the stored offset, as of the last check.",

@@ -40,6 +40,8 @@ class Counters:
     """Stored messages deleted after an acknowledgement or PUBREC."""
     dropped: int = 0
     """Messages dropped by the per-client limit."""
+    expired: int = 0
+    """Messages past their Message Expiry Interval that were deleted from full queues."""
     operations: int = 0
     """Store commands or statements, including two per partition and batch to read and write the position."""
 

@@ -23,6 +23,8 @@ class Progress:
     clock: Callable[[], float] = time.monotonic
     total: Counters = field(default_factory=Counters)
     """Since the start."""
+    past_ttl: int = 0
+    """Queued messages deleted for their age, since the start."""
     batches: int = 0
     """Batches since the last summary."""
     failure: Failure | None = None

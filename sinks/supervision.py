@@ -53,7 +53,7 @@ CHECK_SECONDS = 10.0
 STALL_SECONDS = 300.0
 """How long workers may spend on a batch without moving any position. Doubled after each stall, in case it is slow."""
 TIDY_SECONDS = 3_600.0
-"""How often to delete expired data. Readers skip it anyway; this only frees space."""
+"""How often to delete expired data."""
 
 _log = logging.getLogger(__name__)
 
@@ -88,6 +88,7 @@ class Supervisor:
     """The last result of `verify`."""
     _positions: Mapping[int, int | None] = field(default_factory=dict)
     _moved_at: float = 0.0
+    _tidied_at: float = field(default_factory=time.monotonic)
     _stopping: threading.Event = field(default_factory=threading.Event)
     _announced: bool = False
     _failures: int = 0
@@ -149,11 +150,12 @@ class Supervisor:
 
     def _run_query(self, destination: Destination) -> None:
         """Run one query until it ends or is stopped."""
-        ends = log_ends(self.kafka, self.topic)
+        partitions = log_ends(self.kafka, self.topic)
         positions = retry_until_available(
-            lambda: destination.positions(ends), self._stopping, self.progress.fail
+            lambda: destination.positions(partitions), self._stopping, self.progress.fail
         )
-        check_ends(positions, ends, self.topic, destination.remedy)
+        # Read the ends again: another sink may have written while this one waited for the store.
+        check_ends(positions, log_ends(self.kafka, self.topic), self.topic, destination.remedy)
         self.store_id = retry_until_available(self.verify, self._stopping, self.progress.fail)
         if problem := retry_until_available(destination.problem, self._stopping):
             _log.error("%s", problem)
@@ -177,7 +179,6 @@ class Supervisor:
     def _watch(self, query: StreamingQuery, writer: Writer, destination: Destination) -> None:
         offsets = Offsets(self.kafka, committed=False, is_cancelled=self._stopping.is_set)
         check_at = time.monotonic() + self.check_seconds
-        tidy_at = time.monotonic() + self.tidy_seconds
         while not query.awaitTermination(WATCH_SECONDS):  # type: ignore[arg-type]
             if self._stopping.is_set():
                 return
@@ -196,8 +197,8 @@ class Supervisor:
                     check_ends(positions, offsets.ends(self.topic), self.topic, destination.remedy)
                     self._check_stall(positions)
                     self.store_id = self.verify()
-                if time.monotonic() >= tidy_at:
-                    tidy_at = time.monotonic() + self.tidy_seconds
+                if time.monotonic() >= self._tidied_at + self.tidy_seconds:
+                    self._tidied_at = time.monotonic()
                     destination.tidy()
 
     def _check_stall(self, positions: Mapping[int, int | None]) -> None:

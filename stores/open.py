@@ -8,7 +8,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 from stores.errors import StoreUrlError
-from stores.port import DEFAULT_LIMITS, Limits, Store
+from stores.port import READER_LIMITS, Limits, Store
 
 REDIS_SCHEMES = (
     "redis", "rediss", "redis+sentinel", "rediss+sentinel", "redis+cluster", "rediss+cluster",
@@ -22,7 +22,7 @@ def open_store(
     url: str,
     *,
     prefix: str = DEFAULT_PREFIX,
-    limits: Limits = DEFAULT_LIMITS,
+    limits: Limits = READER_LIMITS,
     clock: Callable[[], float] = time.time,
 ) -> Store:
     """Connect to a store and, for SQL, apply pending migrations.
@@ -33,7 +33,7 @@ def open_store(
             `redis+cluster://[user:password@]host[:port],host…`; `sqlite:///file` (four slashes for an absolute path);
             `postgresql://[user:password@]host[:port]/database`.
         prefix: The Redis key prefix; use the Kafka topic prefix, so that two brokers can share one Redis.
-        limits: Retention limits.
+        limits: The sink's retention limits. By default, no message is too old.
         clock: Returns epoch seconds.
 
     Raises:

@@ -14,6 +14,7 @@ from stores import stored_headers
 
 __all__ = [
     "DEFAULT_LIMITS",
+    "READER_LIMITS",
     "ClientBacklog",
     "ClientChanges",
     "Limits",
@@ -38,8 +39,15 @@ class Limits:
     ttl_seconds: int = 604_800
     """Retention from the time of storage. The default, seven days, matches the log's."""
 
+    @property
+    def tidy_seconds(self) -> int:
+        """How often the sink deletes what is past the TTL. Each time, it visits every queue."""
+        return min(max(self.ttl_seconds // 2, 5), 3_600)
+
 
 DEFAULT_LIMITS = Limits()
+READER_LIMITS = Limits(ttl_seconds=1 << 32)
+"""Only the sink knows the TTL, so other processes read whatever it has kept."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +114,15 @@ class Store(Protocol):
     @property
     def operations(self) -> int:
         """The number of Redis commands or SQL statements (one per parameter row) that this object has issued."""
+        ...
+
+    @property
+    def expired(self) -> int:
+        """How many messages past their Message Expiry Interval this object has deleted from full queues."""
+        ...
+
+    def check_requirements(self, *, writes: bool = True) -> None:
+        """Raise `StoreUnavailableError` if the server is too old, or denies a command of the sink or of a reader."""
         ...
 
     def partition_position(self, partition: int) -> Position | None:

@@ -33,6 +33,7 @@ from stores.port import (
     StoredMessage,
     WaitingCounts,
 )
+from stores.redis_requirements import unmet_requirement
 
 _WRITE = (files("stores") / "write_batch.lua").read_text()
 _READ = (files("stores") / "read.lua").read_text()
@@ -66,13 +67,29 @@ class RedisStore(Store):
         self._prefix = prefix
         self._limits = limits
         self._clock = clock
-        self._operations = 0
+        # Keys expire only if the sink fails to delete, and so to count, their messages in time.
+        self._key_seconds = limits.ttl_seconds + 3 * limits.tidy_seconds
+        self._operations = self._expired = 0
         self._lock = Lock()
 
     @property
     def operations(self) -> int:
         """Commands issued, those within scripts too."""
         return self._operations
+
+    @property
+    def expired(self) -> int:
+        """See `Store`."""
+        return self._expired
+
+    @override
+    def check_requirements(self, *, writes: bool = True) -> None:
+        with self._translating_errors():
+            unmet = unmet_requirement(
+                self._client, lambda number: self._key(number, "nothing"), writes=writes
+            )
+        if unmet:
+            raise StoreUnavailableError(self._shown_url, unmet)
 
     @override
     def partition_position(self, partition: int) -> Position | None:
@@ -97,7 +114,9 @@ class RedisStore(Store):
                 else:
                     break
         if outcome == b"written":
-            dropped, commands = details
+            dropped, expired, commands = details
+            with self._lock:
+                self._expired += expired
             self._issued(commands)
             return int(dropped)
         self._issued(1)
@@ -157,7 +176,7 @@ class RedisStore(Store):
         return WaitingCounts(messages, received, None if next_offset == _NONE.encode() else int(next_offset))
 
     def drop_expired(self) -> int:
-        """See `Store`. Idle clients' keys expire by themselves; this trims the remaining streams."""
+        """See `Store`. One round trip for each client."""
         before, gone = int(self._since_ms()), 0
         with self._translating_errors():
             for key in self._scan("messages"):
@@ -196,7 +215,7 @@ class RedisStore(Store):
         now = int(self._clock() * 1000)
         arguments: list[Any] = [begins, batch.position.next_offset, repeats, marks]
         arguments += [unfinished, json.dumps(list(clients))]
-        arguments += [now, self._limits.ttl_seconds * 1000, self._limits.messages, now + SOON_MS]
+        arguments += [now, self._key_seconds * 1000, self._limits.messages, now + SOON_MS]
         arguments.append(int(any(changes.added for changes in clients.values())))
         for client_id, changes in clients.items():
             keys += self._client_keys(partition, client_id)
@@ -215,7 +234,7 @@ class RedisStore(Store):
                 }
                 if expiries := {id: at for id, at in found.items() if at is not None}:
                     self._client.zadd(index, expiries)
-                    self._client.expire(index, self._limits.ttl_seconds)
+                    self._client.expire(index, self._key_seconds)
                 if len(entries) < _PAGE:
                     break
                 start = "(" + entries[-1][0].decode()
@@ -266,6 +285,7 @@ class RedisStore(Store):
         except redis.OutOfMemoryError as error:
             raise StoreFullError(self._shown_url) from error
         except redis_client.FAILURES as error:
+            redis_client.leave_replica(self._client, error)
             raise StoreUnavailableError(self._shown_url, redis_client.reason(error)) from error
 
 

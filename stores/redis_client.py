@@ -58,6 +58,13 @@ def eviction_policy(client: Any) -> str | None:
     return min(policies - {None, "noeviction"}, default=None)
 
 
+def leave_replica(client: redis.Redis | RedisCluster, error: Exception) -> None:
+    """Disconnect if the error shows that the server was demoted, so that the next request finds the new primary."""
+    # By its text, because Redis 6.2 wraps the errors of a script. A cluster redirects its clients itself.
+    if isinstance(client, redis.Redis) and "read only replica" in str(error):
+        client.connection_pool.disconnect(inuse_connections=False)
+
+
 def reason(error: Exception) -> str:
     """The first line of the library's error message."""
     return (str(error).splitlines() or [type(error).__name__])[0]

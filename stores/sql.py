@@ -67,7 +67,7 @@ class SqlStore(Store):
         self._shown_url = shown_url
         self._limits = limits
         self._clock = clock
-        self._operations = 0
+        self._operations = self._expired = 0
         self._lock = Lock()
         event.listen(engine, "before_cursor_execute", self._issued)
 
@@ -75,6 +75,14 @@ class SqlStore(Store):
     def operations(self) -> int:
         """Statements issued, counting each row of an executemany."""
         return self._operations
+
+    @property
+    def expired(self) -> int:
+        """See `Store`."""
+        return self._expired
+
+    def check_requirements(self, *, writes: bool = True) -> None:
+        """See `Store`. Opening the database has already checked its schema."""
 
     @override
     def partition_position(self, partition: int) -> Position | None:
@@ -93,10 +101,13 @@ class SqlStore(Store):
                     raise StalePositionError(partition, batch.begins, stored)
                 _write_position(connection, partition, batch.position, known=stored is not None)
                 self._write_changes(connection, partition, batch.clients)
-                return self._enforce_limit(connection, partition, batch)
+                dropped, expired = self._enforce_limit(connection, partition, batch)
         except exc.IntegrityError as error:
             # A concurrent writer inserted the partition's position first.
             raise StalePositionError(partition, None, None) from error
+        with self._lock:
+            self._expired += expired
+        return dropped
 
     @override
     def release(self, partition: int, clients: Mapping[str, ClientChanges]) -> None:
@@ -201,18 +212,21 @@ class SqlStore(Store):
         _execute(connection, insert(RECEIVED), received)
         _execute(connection, insert(MESSAGES), added)
 
-    def _enforce_limit(self, connection: Connection, partition: int, batch: PartitionBatch) -> int:
-        """Uses separate statements for each client, which take the primary key even with stale statistics.
+    def _enforce_limit(
+        self, connection: Connection, partition: int, batch: PartitionBatch
+    ) -> tuple[int, int]:
+        """Returns how many unexpired and expired messages it has deleted.
 
+        Uses separate statements for each client, which take the primary key even with stale statistics.
         Counting 500 clients in one statement can make PostgreSQL scan the whole table (measured: 49 s for one batch).
         """
         grown: Rows = [{"client": client_id} for client_id, changes in batch.clients.items() if changes.added]
         if not grown:
-            return 0
-        dropped, now = 0, int(self._clock() * 1000)
+            return 0, 0
+        dropped, expired, now = 0, 0, int(self._clock() * 1000)
         expiring = select(MESSAGES.c.log_offset).filter_by(kafka_partition=partition)
         if connection.scalar(select(expiring.where(MESSAGES.c.expires_at_ms.is_not(None)).exists())):
-            connection.execute(self._excess_expiring(partition, now), grown)
+            expired = connection.execute(self._excess_expiring(partition, now), grown).rowcount
             dropped = connection.execute(self._excess_expiring(partition, now + SOON_MS), grown).rowcount
         own = MESSAGES.alias()
         oldest_kept = (
@@ -234,7 +248,7 @@ class SqlStore(Store):
         if dropped:
             of_partition = update(POSITIONS).filter_by(kafka_partition=partition)
             connection.execute(of_partition.values(dropped=POSITIONS.c.dropped + dropped))
-        return dropped
+        return dropped, expired
 
     def _excess_expiring(self, partition: int, until_ms: int) -> Delete:
         """Deletes a client's messages that expire by then, the earliest first, until it is within the limit."""

@@ -16,7 +16,7 @@
 --       then for each client: cleared ('-' for none), and three counted lists: deleted, received, added, where
 --       an added message takes four values: offset, expiry (ms, '-' for none), headers, value;
 --       then (client id, line) for each line of seen.
--- Returns: 'written', dropped messages, commands issued; or 'stale' and the stored position;
+-- Returns: 'written', unexpired and expired messages dropped, commands issued; or 'stale' and the stored position;
 --          or 'unfinished' and the clients to include;
 --          or 'unindexed' if an earlier release has stored messages without their expiries.
 
@@ -89,9 +89,11 @@ local function remove_leftovers(messages, received, expiries, kept)
   end
 end
 
--- Enforces the limit, and returns how many unexpired messages it cost. The work is proportional to the excess.
+local dropped, expired = 0, 0
+
+-- Enforces the limit. The work is proportional to the excess.
 local function trim(messages, expiries)
-  local excess, lost = call('XLEN', messages) - limit, 0
+  local excess = call('XLEN', messages) - limit
   while excess > 0 do
     local first = call('ZRANGEBYSCORE', expiries, '-inf', soon, 'WITHSCORES', 'LIMIT', 0, excess)
     if #first == 0 then
@@ -101,23 +103,24 @@ local function trim(messages, expiries)
       local deleted = call('XDEL', messages, first[index]) -- 0 if an earlier release has deleted it
       excess = excess - deleted
       if tonumber(first[index + 1]) > tonumber(now) then
-        lost = lost + deleted
+        dropped = dropped + deleted
+      else
+        expired = expired + deleted
       end
     end
     call('ZREMRANGEBYRANK', expiries, 0, #first / 2 - 1)
   end
   if excess <= 0 then
-    return lost
+    return
   end
   if call('EXISTS', expiries) == 1 then
     for _, entry in ipairs(call('XRANGE', messages, '-', '+', 'COUNT', excess)) do
       call('ZREM', expiries, entry[1])
     end
   end
-  return lost + call('XTRIM', messages, 'MAXLEN', limit)
+  dropped = dropped + call('XTRIM', messages, 'MAXLEN', limit)
 end
 
-local dropped = 0
 for key = 4, #KEYS, 3 do
   local messages, received, expiries = KEYS[key], KEYS[key + 1], KEYS[key + 2]
   local cleared, kept = take(), {}
@@ -159,7 +162,7 @@ for key = 4, #KEYS, 3 do
     remove_leftovers(messages, received, expiries, kept)
   end
   if added > 0 then
-    dropped = dropped + trim(messages, expiries)
+    trim(messages, expiries)
     call('PEXPIRE', messages, ttl)
     if expires then
       call('PEXPIRE', expiries, ttl)
@@ -179,4 +182,4 @@ for line = at + 1, #ARGV, 2 do
 end
 local remaining = unfinished_end == ends and '' or clients
 call('HSET', position, 'next', ends, 'marks', marks, 'repeats', '', 'unfinished_clients', remaining)
-return {'written', dropped, commands}
+return {'written', dropped, expired, commands}

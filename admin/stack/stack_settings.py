@@ -46,6 +46,7 @@ def record_settings(
             agreement, store = Agreement(log), None
             if store_url:
                 connected = opened.enter_context(closing(open_store(store_url, prefix=cluster.topics.prefix)))
+                connected.check_requirements()
                 store = IdentifiedStore(connected, store_url)
             for name in (STORE, *values):
                 if not (cluster.is_embedded or _is_own(log, name, author)):

@@ -22,11 +22,14 @@ from sinks.persisted.folding import FoldTask, fold_partitions
 from sinks.persisted.read_ahead import ReadAhead
 from sinks.persisted.store import StoreSettings, read_positions
 from sinks.progress import Progress
-from stores import Store
+from stores import Store, StoreUnavailableError
 
 _RECORDS_IN_DRIVER = 8
 """An idle broker's batches hold only the router's markers, and should start no Python worker. A record may have
 16 MiB, so the driver takes no more."""
+_DRAIN_ATTEMPTS = 60
+"""Reading ahead starts over after this many attempts, and then ever more rarely. A failover of the store can undo its
+deletions without moving a position."""
 
 _log = logging.getLogger(__name__)
 
@@ -43,10 +46,16 @@ class PersistedDestination(Destination):
 
         Raises:
             StoreUrlError: The URL is invalid or unsupported.
-            StoreUnavailableError: The store is unavailable.
+            StoreUnavailableError: The store is unavailable or too old, or denies a command.
         """
         self._settings = settings
         self._store: Store = settings.open()
+        try:
+            self._store.check_requirements()
+        except StoreUnavailableError:
+            self._store.close()
+            raise
+        self._progress = Progress()
         self._kafka = kafka
         self._topics = topics or KafkaTopics(settings.prefix)
         self._offsets = None if kafka is None else Offsets(kafka, committed=False)
@@ -59,7 +68,7 @@ class PersistedDestination(Destination):
     def writer(
         self, positions: Mapping[int, int | None], progress: Progress, stopping: threading.Event
     ) -> BatchWriter:
-        known = dict(positions)
+        known, self._progress = dict(positions), progress
         writer = BatchWriter(lambda: self._store.partition_position(0), self._work, known, progress, stopping)
         if self._kafka is not None:
             writer.drain = functools.partial(self._drain, self._kafka, known, stopping)
@@ -73,7 +82,9 @@ class PersistedDestination(Destination):
 
     def tidy(self) -> None:
         """Delete messages past their time to live."""
-        _log.info("Deleted %d expired messages", self._store.drop_expired())
+        if deleted := self._store.drop_expired():
+            self._progress.past_ttl += deleted
+            _log.info("Deleted %d expired messages", deleted)
 
     @override
     def close(self) -> None:
@@ -103,12 +114,14 @@ class PersistedDestination(Destination):
     def _drain(
         self, kafka: Kafka, known: dict[int, int | None], stopping: threading.Event
     ) -> Generator[Work, None, None]:
-        ahead = ReadAhead(kafka, self._topics.persisted, self._store, stopping)
+        attempts = _DRAIN_ATTEMPTS
         while True:
-            ahead.advance(known)
-            yield functools.partial(
-                fold_partitions, task=FoldTask(self._settings, dict(known), ahead.finished)
-            )
+            ahead = ReadAhead(kafka, self._topics.persisted, self._store, stopping)
+            for _ in range(attempts):
+                ahead.advance(known)
+                task = FoldTask(self._settings, dict(known), ahead.finished)
+                yield functools.partial(fold_partitions, task=task)
+            attempts *= 2
 
     def _run(
         self, offsets: Offsets, known: dict[int, int | None], batch: DataFrame, work: Work

@@ -133,10 +133,11 @@ class _Folding:
         if fold.next_offset == (self.next_offset or 0):
             return
         batch = fold.batch()
-        counters = self._counters
+        counters, expired = self._counters, self._store.expired
         with self._counting_operations():
             counters.dropped += self._store.write(self._partition, batch)
         self.next_offset = batch.position.next_offset
+        counters.expired += self._store.expired - expired
         counters.repeats += fold.repeated
         for changes in batch.clients.values():
             counters.stored += len(changes.added)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -156,3 +158,16 @@ def test_threads_open_different_stores_at_once(tmp_path: Path) -> None:
     with ThreadPoolExecutor(len(openers)) as pool:
         for done in [pool.submit(opened, number) for number in range(len(openers))]:
             done.result(120)
+
+
+def test_a_connection_to_a_demoted_primary_is_replaced(monkeypatch):
+    """A managed service points its host name at the new primary, and the old one keeps its connections."""
+    with running("redis") as old, running("redis") as new, closing(open_store(**old.fresh())) as store:
+        with redis.Redis("127.0.0.1", old.port, password=PASSWORD) as admin:
+            admin.replicaof("127.0.0.1", new.port)
+        resolve = socket.getaddrinfo
+        monkeypatch.setattr(socket, "getaddrinfo", lambda host, _, *rest: resolve(host, new.port, *rest))
+        with pytest.raises(StoreUnavailableError, match="read only"):
+            write(store, message(0))
+        write(store, message(0))
+        assert offsets(store) == [0]

@@ -1,0 +1,94 @@
+"""The documented ACL rule is enough, and a server that lacks something is reported by name."""
+
+import re
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import redis
+
+from sinks.persisted.destination import PersistedDestination
+from sinks.persisted.store import StoreSettings
+from stores import Limits, StoreUnavailableError, open_store
+from tests.stores.rows import acked, batch_for, cleared, message, offsets, received, write
+from tests.stores.servers import PASSWORD, REDIS_CLUSTER, running
+from tests.stores.test_expiry import expiring
+
+ROOT = Path(__file__).parents[2]
+RULE = re.search(r"ACL SETUSER .*", (ROOT / "docs/persistence.md").read_text())[0].split()
+OPTIONAL = {"+info", "+select", "+asking", "+command", "+cluster|slots"}
+
+
+@pytest.fixture(scope="module", params=["redis", REDIS_CLUSTER])
+def own_server(request):
+    with running(request.param) as server:
+        yield server
+
+
+@pytest.fixture(autouse=True)
+def admin(own_server):
+    with redis.Redis("127.0.0.1", own_server.port, password=PASSWORD) as client:
+        client.flushall()
+        client.execute_command(*RULE)
+        yield client
+        client.config_set("maxmemory", 0)
+
+
+@pytest.fixture
+def url(own_server):
+    return own_server.fresh()["url"].replace(f":{PASSWORD}", "sluicemq:PASSWORD")
+
+
+def test_the_rule_has_every_command_of_the_scripts():
+    scripts = "".join(path.read_text() for path in (ROOT / "stores").glob("*.lua"))
+    assert {"+xadd"} < {f"+{name.lower()}" for name in re.findall(r"call\('(\w+)'", scripts)} <= set(RULE)
+
+
+def test_the_rule_allows_every_operation(url, admin, clock):
+    with closing(open_store(url, limits=Limits(2, 60), clock=clock)) as store:
+        store.check_requirements()
+        assert not admin.keys()
+        write(store, expiring(0, clock, 1), message(1))
+        admin.hdel("tbmq:{p0}:position", "indexed")
+        assert write(store, message(2), message(3), cleared(4, "b")) == 2
+        store.release(0, batch_for(store, acked(5, 2)).clients)
+        write(store, received(6, 1))
+        assert (offsets(store), store.waiting(0, "a").received, store.counts().dropped) == ([3], 1, 2)
+        clock.now += 61
+        assert store.drop_expired() == 1
+
+
+def test_each_denied_command_is_named_even_by_a_full_server(url, admin):
+    admin.config_set("maxmemory", 1)
+    PersistedDestination(StoreSettings(url)).close()
+    for name in (word[1:] for word in RULE if word.startswith("+") and word not in OPTIONAL):
+        admin.execute_command(*RULE, f"-{name}")
+        with pytest.raises(StoreUnavailableError, match=rf"(?i)\b{name}\b"):
+            PersistedDestination(StoreSettings(url))
+
+
+def test_a_reader_needs_no_write_command(url, admin):
+    admin.execute_command(*RULE, "-@write")
+    with closing(open_store(url)) as store:
+        store.check_requirements(writes=False)
+        admin.execute_command(*RULE, "-xrange", "-zrange")
+        with pytest.raises(StoreUnavailableError, match="XRANGE, ZRANGE"):
+            store.check_requirements(writes=False)
+
+
+def test_keys_outside_the_rule_are_reported(url):
+    with pytest.raises(StoreUnavailableError, match=r"other:\*"):
+        PersistedDestination(StoreSettings(url, "other"))
+
+
+def test_an_old_server_is_reported(url, monkeypatch):
+    execute = redis.Redis.execute_command
+
+    def as_redis_6_0(client, *command, **options):
+        if command[0] == "XRANGE" and command[2].startswith("("):
+            raise redis.ResponseError("Invalid stream ID specified as stream command argument")
+        return execute(client, *command, **options)
+
+    monkeypatch.setattr(redis.Redis, "execute_command", as_redis_6_0)
+    with pytest.raises(StoreUnavailableError, match=r"older than Redis 6\.2"):
+        PersistedDestination(StoreSettings(url))
