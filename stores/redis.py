@@ -282,9 +282,9 @@ class RedisStore(Store):
     def _translating_errors(self) -> Iterator[None]:
         try:
             yield
-        except redis.OutOfMemoryError as error:
-            raise StoreFullError(self._shown_url) from error
         except redis_client.FAILURES as error:
+            if redis_client.is_full(error):
+                raise StoreFullError(self._shown_url) from error
             redis_client.leave_replica(self._client, error)
             raise StoreUnavailableError(self._shown_url, redis_client.reason(error)) from error
 

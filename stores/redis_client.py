@@ -58,6 +58,11 @@ def eviction_policy(client: Any) -> str | None:
     return min(policies - {None, "noeviction"}, default=None)
 
 
+def is_full(error: Exception) -> bool:
+    """Whether the server has reached `maxmemory`. Within a script, Redis 6.2 reports that as a general error."""
+    return isinstance(error, redis.OutOfMemoryError) or "-OOM " in str(error)
+
+
 def leave_replica(client: redis.Redis | RedisCluster, error: Exception) -> None:
     """Disconnect if the error shows that the server was demoted, so that the next request finds the new primary."""
     # By its text, because Redis 6.2 wraps the errors of a script. A cluster redirects its clients itself.

@@ -49,6 +49,15 @@ def test_reading_works_when_multi_is_rejected(opened, monkeypatch):
     assert read() == expected
 
 
+@pytest.mark.parametrize("opened", ["redis"], indirect=True)
+def test_a_full_redis_6_is_recognized(opened, monkeypatch):
+    store, _ = opened
+    reply = "Error running script: @user_script: 27: -OOM command not allowed when used memory > 'maxmemory'."
+    monkeypatch.setattr(store._client, "eval", Mock(side_effect=redis.ResponseError(reply)))
+    with pytest.raises(StoreFullError):
+        write(store, message(0))
+
+
 def test_an_eviction_policy_is_reported(opened):
     store, configure = opened
     configure("maxmemory-policy", "volatile-lru")
