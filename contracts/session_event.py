@@ -31,6 +31,8 @@ SESSION_TAKEN_OVER = 0x8E
 """Reason code for a connection that a newer one replaces."""
 ADMINISTRATIVE_ACTION = 0x98
 """Reason code for a connection that an administrator closes."""
+MOST_DECLINED = 2_000
+"""Offsets in one `SharesDeclined`."""
 
 T = TypeVar("T")
 
@@ -128,6 +130,8 @@ class ConnectionEnded:
     """Whether the end triggers the will, which the owner then publishes when it is due."""
     is_unfed: bool = False
     """Whether it closed before any queued message was delivered, so that the previous `sent` still applies."""
+    is_sent_partial: bool = False
+    """Whether a lost node may have sent further messages, which this connection has not reached."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +196,26 @@ class ApplicationProgress:
 
 
 @dataclass(frozen=True, slots=True)
+class SharesDeclined:
+    """The connection has not sent these messages of share groups, and never will, because its client has left them."""
+
+    connection: str
+    offsets: tuple[int, ...]
+
+    def __post_init__(self) -> None:
+        if len(self.offsets) > MOST_DECLINED or not all(0 <= one < 1 << 62 for one in self.offsets):
+            raise ContractError(f"a node can decline up to {MOST_DECLINED} Kafka offsets at once")
+
+
+@dataclass(frozen=True, slots=True)
+class QueuedLate:
+    """From a share dispatcher: the member had left or changed by the time these messages were in its queue."""
+
+    offsets: tuple[int, ...]
+    """In `tbmq.msg.persisted`."""
+
+
+@dataclass(frozen=True, slots=True)
 class CommandGiven:
     """An administrative command for a session, answered by `command_answer.CommandAnswer`."""
 
@@ -238,6 +262,8 @@ class Granted:
     """An APPLICATION's position in its Kafka topic; None if it has not started reading."""
     packet_ids: tuple[int, ...] = ()
     """As in `SessionRecord`."""
+    may_decline: bool = False
+    """Whether the owner knows `SharesDeclined`, which those up to release 0.2.0 skip."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -281,6 +307,8 @@ SessionEvent = (
     | ExchangeConfirmed
     | ExchangeReleased
     | ApplicationProgress
+    | SharesDeclined
+    | QueuedLate
     | CommandGiven
 )
 SessionAnswer = Granted | Rejected | ChangeWanted
@@ -295,6 +323,8 @@ _NAMES: dict[type, str] = {
     ExchangeConfirmed: "q2_confirmed",
     ExchangeReleased: "q2_released",
     ApplicationProgress: "progress",
+    SharesDeclined: "declined",
+    QueuedLate: "queued_late",
     CommandGiven: "command",
     Granted: "granted",
     Rejected: "refused",

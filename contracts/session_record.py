@@ -5,7 +5,8 @@ All records of a client are in the partition of its client id, and only that par
 * client id: the session.
 * client id + U+0000 + filter: a subscription.
 * client id + U+0000 + U+0000, followed by `q2:<packet id>` for an inbound QoS 2 exchange, `will:<connection>` for a
-  will (stored in the headers, see will_record.py), or `app` for an APPLICATION's progress.
+  will (stored in the headers, see will_record.py), `app` for an APPLICATION's progress, or `return:<name>` for
+  messages that have to return to share groups.
 
 A tombstone deletes the entry.
 """
@@ -37,6 +38,7 @@ CONNECTED, LINGERING, OFFLINE = "connected", "lingering", "offline"
 _EXCHANGE = SEPARATOR + "q2:"
 _PROGRESS = SEPARATOR + "app"
 _WILL = SEPARATOR + "will:"
+_RETURN = SEPARATOR + "return:"
 _NO_WILL = Will("", b"")
 
 
@@ -66,9 +68,37 @@ class StoredWill:
     """When its node began to publish it, by the node's clock; None if it has not."""
 
 
-KeyPart = str | int | Part | WillPart | None
+@dataclass(frozen=True, slots=True)
+class ReturnPart:
+    """One of a client's pending returns."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class PendingReturn:
+    """Messages in a client's queue that its owner has yet to return to their share groups. It can outlive the session.
+
+    Until then, a DEVICE's are still in its session. An APPLICATION's are not, although its Kafka topic has them.
+    """
+
+    connection: str
+    """The one that has declined them, or the last of an ended session."""
+    client_type: str
+    progress: Progress
+    """It concerns the groups' messages that this leaves unfinished …"""
+    end: int | None = None
+    """… before this offset; None for all."""
+    sent: tuple[int, ...] = ()
+    is_sent_unknown: bool = False
+    """As in `SessionRecord`."""
+    below_qos_2: tuple[str, ...] = ()
+    """The groups that the client had subscribed to at QoS 0 or 1."""
+
+
+KeyPart = str | int | Part | WillPart | ReturnPart | None
 """What a key names: a filter, a packet id, another part of a session, or None: the session itself."""
-SessionPart = Subscription | InboundExchange | Progress | StoredWill
+SessionPart = Subscription | InboundExchange | Progress | StoredWill | PendingReturn
 """The entries that are stored alongside a `SessionRecord`."""
 
 
@@ -112,6 +142,12 @@ class SessionRecord:
     """From the latest CONNECT; see `ConnectRequested`."""
     packet_ids: tuple[int, ...] = ()
     """Offset, packet id, offset, and so on: restored messages that the client knows by an earlier cluster's ids."""
+    has_left_group: bool = False
+    """Whether its queue may have messages of a share group that it does not subscribe to."""
+    has_lowered_qos: bool = False
+    """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
+    has_returned: bool = False
+    """Whether it is offline, and has nothing more to return to share groups."""
 
     @property
     def expires_at_ms(self) -> int | None:
@@ -146,6 +182,11 @@ def will_key(client_id: str, connection: str) -> bytes:
     return f"{client_id}{SEPARATOR}{_WILL}{connection}".encode()
 
 
+def return_key(client_id: str, name: str) -> bytes:
+    """The key of a pending return."""
+    return f"{client_id}{SEPARATOR}{_RETURN}{name}".encode()
+
+
 def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
     """Split a key into the client id and the entry that it names.
 
@@ -158,6 +199,8 @@ def decode_key(key: bytes | None) -> tuple[str, KeyPart]:
             raise ValueError
         if part == _PROGRESS:
             return client_id, Part.PROGRESS
+        if part.startswith(_RETURN):
+            return client_id, ReturnPart(part.removeprefix(_RETURN))
         if part.startswith(_WILL) and part != _WILL:
             return client_id, WillPart(part.removeprefix(_WILL))
         return client_id, int(part.removeprefix(_EXCHANGE)) if part.startswith(SEPARATOR) else part or None
@@ -199,6 +242,8 @@ def decode(
             )
         if part is Part.PROGRESS:
             return from_fields(Progress, fields)
+        if isinstance(part, ReturnPart):
+            return from_fields(PendingReturn, fields)
         if isinstance(part, WillPart):
             will = will_record.decode(headers)
             if will is None:

@@ -76,9 +76,15 @@ class Counters:
     shared_parked: int = 0
     """Those parked until a member reconnects."""
     shared_dropped: int = 0
-    """Those dropped because no member was reachable."""
+    """Those dropped, for one of the next three reasons."""
+    shared_dropped_no_member: int = 0
+    """No member could receive or queue them."""
+    shared_dropped_unreachable: int = 0
+    """The Kafka topic that they had to go to was unavailable or removed."""
+    shared_dropped_sent: int = 0
+    """They were, or may have been, sent at QoS 2 to a member whose session ended before it confirmed them."""
     shared_returned: int = 0
-    """Those returned to the group because their member had left this node."""
+    """Those returned to the group because their member had left."""
     application_shared_deliveries: int = 0
     """Those dispatched to a persistent APPLICATION."""
     poison_records: int = 0
@@ -109,6 +115,13 @@ class Counters:
     """Connections that lost their session because their edge did not release it in time."""
     expired_leases: int = 0
     """Edges declared lost because their lease expired."""
+
+    def drop_shared(self, *, no_member: int = 0, unreachable: int = 0, sent: int = 0) -> None:
+        """Count dropped messages of share groups, by reason and in total."""
+        self.shared_dropped_no_member += no_member
+        self.shared_dropped_unreachable += unreachable
+        self.shared_dropped_sent += sent
+        self.shared_dropped += no_member + unreachable + sent
 
     def as_dict(self) -> dict[str, int]:
         """All counters by name."""

@@ -74,7 +74,7 @@ class SharedRequeued(Event, frozen=True):
 
 
 class RequeueShared(Query[SharedRequeued], frozen=True):
-    """Return to its group a record that a member was not sent. If the query is repeated, so is the message."""
+    """Only from edges of release 0.2.0: return to its group a record that a member was not sent."""
 
     value: bytes
     headers: list[tuple[str, bytes | None]]

@@ -75,7 +75,7 @@ class GroupChecked(Event, frozen=True):
 
 
 class CheckGroup(Query[GroupChecked], frozen=True):
-    """Asked when a persistent member of a share group disconnects."""
+    """Only from edges of release 0.2.0, when a persistent member of a share group disconnects."""
 
     client_id: str
     group: str

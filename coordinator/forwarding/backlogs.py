@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from contracts import persisted_record
 from contracts.partitioner import partition_of
@@ -37,7 +37,7 @@ def fold_backlog(
 
 
 class Backlogs:
-    """Blocking reads, for a share group's parked messages and for those of a session that ends."""
+    """Blocking reads, for a share group's parked messages and for those that a member returns."""
 
     def __init__(self, store: Store, ranges: OffsetRangeReader, partitions: int) -> None:
         self._store, self._ranges, self._partitions = store, ranges, partitions
@@ -56,6 +56,24 @@ class Backlogs:
             stored = self._store.backlog(partition, key)
             later = self._ranges.read(partition, {key: stored.position}, end)[key].records
         return list(fold_backlog(key, stored, later).pending.values())
+
+    def since(self, key: str, start: int) -> Iterator[Message | Event]:
+        """The log's records from an offset on, with duplicates; raises `KafkaException`."""
+        partition = partition_of(encode_key(key), self._partitions)
+        end = self._ranges.end(partition)
+        while start < end:
+            found, start = self._ranges.scan(partition, [key], range(max(start, 0), end), end - start)
+            yield from found.get(key, ())
+
+    def logged(self, key: str, offsets: Collection[int]) -> dict[int, Message]:
+        """The messages that the log still has at these offsets, queued or not; raises `KafkaException`."""
+        found, last = {}, max(offsets, default=0)
+        for record in self.since(key, min(offsets)) if offsets else ():
+            if isinstance(record, Message) and record.offset in offsets:
+                found[record.offset] = record
+            if record.offset >= last:
+                break
+        return found
 
     def cancel(self) -> None:
         """Make the current read and all later ones fail."""

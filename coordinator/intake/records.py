@@ -19,7 +19,7 @@ from contracts.link.messages import Request
 from contracts.link.port import InboundMessage, Log
 from contracts.link.spooled import SPOOLED, unpack
 from contracts.routed_record import decode_route
-from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, WillBegun
+from contracts.session_event import CommandGiven, ConnectionEnded, ConnectRequested, QueuedLate, WillBegun
 from contracts.shared_record import RecordHeaders
 from contracts.wall_clock import epoch_ms
 from coordinator.intake.publishes import checked_will, read_publish
@@ -117,7 +117,7 @@ def _headers(record: Message) -> RecordHeaders:
 def _session_record(record: LogRecord, node: str) -> LogRecord:
     """Session expiry and will delays count from an event's time, so that comes from the coordinator's clock."""
     event = session_event.decode_event(record.value, record.headers)
-    if isinstance(event, CommandGiven | WillBegun) or getattr(event, "node", node) != node:
+    if isinstance(event, CommandGiven | QueuedLate | WillBegun) or getattr(event, "node", node) != node:
         raise RecordError("an edge may only report on its own connections")
     if isinstance(event, ConnectionEnded):
         event = replace(event, at_ms=epoch_ms(), will_delay=0)

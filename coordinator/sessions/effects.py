@@ -1,7 +1,7 @@
 """The writes that a session owner decides on, as data.
 
-`Store`, `StoreRemoval`, `Answer`, `Reply`, `Disconnect`, `Release` and `PublishWill` are committed with the group's
-offset. The others are idempotent, and complete before that commit.
+`Subscribe`, `Unsubscribe` and `RemoveTopic` are idempotent, and complete before the commit. The others are committed
+with the group's offset.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from contracts.command_answer import CommandAnswer
+from contracts.persisted_record import Message
 from contracts.session_event import DisconnectWanted, SessionAnswer, Subscription
 from contracts.session_record import SessionPart, SessionRecord, StoredWill
 from contracts.subscription_record import DEVICE_KIND
@@ -61,9 +62,31 @@ class Release:
 
     client_id: str
     subscriptions: tuple[Subscription, ...]
-    """The shared ones."""
+    """The shared ones. A message of any other group counts as delivered at the QoS that it was published with."""
     sent: tuple[int, ...] | None
     """Offsets of unacknowledged deliveries; None if unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Return:
+    """Messages for their share groups. A DEVICE's are also completed in `tbmq.msg.persisted`."""
+
+    client_id: str
+    client_type: str
+    messages: Sequence[Message]
+    dropped_sent: int = 0
+    dropped_without_topic: int = 0
+    """How many others cannot return, for the counters."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recover:
+    """Return those of a DEVICE's messages that arrived too late for the `Release` of its session."""
+
+    client_id: str
+    offsets: tuple[int, ...]
+    has_queue: bool
+    """Whether it has a persistent session now, which takes care of those that were not cleared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +140,8 @@ Effect = (
     | Reply
     | Disconnect
     | Release
+    | Return
+    | Recover
     | PublishWill
     | Unsubscribe
     | Subscribe

@@ -22,6 +22,7 @@ from coordinator.sessions.losses import Loss, NodeFences
 from coordinator.sessions.ownership import Ownership, Process
 from coordinator.sessions.partition import OwnedPartition
 from coordinator.sessions.quotas import Quotas
+from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Decided, Transactions
 from coordinator.subscriptions.tombstones import RecentTombstones
 from kafkaio import Kafka, KafkaException, TopicPartition
@@ -39,6 +40,7 @@ _PAUSE = 2.0  # … so the next ones accumulate for this multiple of the last ba
 _GATHER = 0.05  # … up to this many seconds
 _IDLE = 0.5  # seconds that a poll may wait; only timers and stopping depend on it
 _SOON = 0.1  # the same while a timer or a loss is near
+_READING = 0.02  # and while a share member's queue is being read
 _ANSWER = 2.0  # seconds; the owner's thread waits for it
 
 
@@ -81,8 +83,9 @@ class Owner(GroupRole[OwnedPartition]):
         transactions: Transactions,
         fences: Fences,
         tombstones: RecentTombstones,
+        returns: ReturnScheduler,
     ) -> None:
-        """Prepare to join the group. `stop` closes `transactions` and `fences`.
+        """Prepare to join the group. `stop` closes `transactions`, `fences` and `returns`.
 
         Raises:
             KafkaNotReadyError: The session topics differ in their partition counts.
@@ -94,7 +97,7 @@ class Owner(GroupRole[OwnedPartition]):
             found = ", ".join(f"{topic} has {count}" for topic, count in counts.items())
             raise KafkaNotReadyError(f"{found} partitions: give all the same number")
         group, requests = sessions_group(topics.prefix), topics.session_requests
-        self._topics, self._tombstones = topics, tombstones
+        self._topics, self._tombstones, self._returns = topics, tombstones, returns
         self._node_fences = NodeFences(kafka, topics)
         self._removal_delay_ms = round(config.app_removal_delay * 1_000)
         self._liveness, self._transactions, self._fences = liveness, transactions, fences
@@ -124,6 +127,7 @@ class Owner(GroupRole[OwnedPartition]):
         """Leave the group. Blocks."""
         self.worker.stop()
         self._transactions.close()
+        self._returns.close()
         self._fences.close()
         self._node_fences.close()
         if self._counts is not None:
@@ -141,6 +145,8 @@ class Owner(GroupRole[OwnedPartition]):
 
     @override
     def idle_seconds(self, states: Collection[OwnedPartition]) -> float:
+        if self._returns.is_busy:
+            return _READING
         soon_ms = epoch_ms() + 1_000
         is_near = any(owned.is_due(soon_ms) or owned.ownership.is_waiting for owned in states)
         return _SOON if is_near or self._liveness.is_anybody_absent else _IDLE
@@ -155,17 +161,23 @@ class Owner(GroupRole[OwnedPartition]):
             self._count(partitions)
         now_ms, decided_at = epoch_ms(), time.monotonic()
         decided: Decided = []
+        reads = self._returns.results()
+        batch.changed.update(one.number for one in partitions if one.ownership.returns in reads)
         for number, owned in batch.states.items():
             if number in batch.ends:
                 owned.reached(batch.ends[number])
-            if number in batch.records or owned.is_due(now_ms):
+            returns = owned.ownership.returns
+            if number in batch.records or returns in reads or owned.is_due(now_ms):
                 batch.changed.add(number)
                 others = self._sessions_besides(owned, partitions)
-                if effects := owned.decide(batch.records.get(number, ()), now_ms, others):
+                effects = [effect for read in reads.get(returns, ()) for effect in returns.take(*read)]
+                effects += owned.decide(batch.records.get(number, ()), now_ms, others)
+                if effects:
                     decided.append((owned, effects))  # events without effects may be read again
         if decided:
             self._transactions.commit(batch, decided, decided_at)
         self._watch(partitions)
+        self._returns.start([owned.ownership.returns for owned in partitions])
         self.sessions = sum(owned.ownership.census.sessions for owned in partitions)
         if sum(map(len, batch.records.values())) >= _BUSY:
             time.sleep(min(_PAUSE * (time.monotonic() - decided_at), _GATHER))

@@ -21,7 +21,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from contracts.application_progress import Progress
+from contracts.application_progress import Progress, updated
 from contracts.command_answer import DONE, NO_SESSION, NOT_CONNECTED
 from contracts.session_census import Census
 from contracts.session_event import (
@@ -42,8 +42,10 @@ from contracts.session_event import (
     ExchangeReleased,
     Granted,
     InboundExchange,
+    QueuedLate,
     Rejected,
     SessionEvent,
+    SharesDeclined,
     Subscribed,
     Subscription,
     Unsubscribed,
@@ -55,6 +57,8 @@ from contracts.session_record import (
     OFFLINE,
     KeyPart,
     Part,
+    PendingReturn,
+    ReturnPart,
     SessionPart,
     SessionRecord,
     StoredWill,
@@ -80,6 +84,7 @@ from coordinator.sessions.effects import (
 from coordinator.sessions.late_events import is_superseded, restored
 from coordinator.sessions.quotas import Quotas, is_counted_application
 from coordinator.sessions.removals import Leftovers, Removals
+from coordinator.sessions.returns.state import ShareReturns
 from coordinator.sessions.wills import StoredWills
 
 QUOTA_EXCEEDED = 0x97
@@ -122,6 +127,8 @@ class Ownership:
         self.removals = Removals(removal_delay_ms)
         """Applications whose Kafka topic is to be removed."""
         self._leftovers = Leftovers(removal_delay_ms)
+        self.returns = ShareReturns(self._sessions, self._subscriptions, self._progress, self._store)
+        """What has to return to share groups."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -137,6 +144,10 @@ class Ownership:
         """Take a record of `tbmq.client.session`, in the log's order, before anything is applied."""
         if isinstance(record, Subscription):
             self._subscriptions.setdefault(client_id, {})[record.filter] = record
+            if is_group(record.filter):
+                self.returns.changed(client_id)
+        elif isinstance(part, ReturnPart):
+            self.returns.put(client_id, part.name, record if isinstance(record, PendingReturn) else None)
         elif isinstance(record, InboundExchange):
             self._inbound.setdefault(client_id, {})[record.packet_id] = record
         elif isinstance(record, Progress):
@@ -220,6 +231,8 @@ class Ownership:
         # Another incarnation (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
+        if event.is_sent_partial and self.returns.may_have_messages(client_id):
+            sent = None  # a guess will do for DUP, but not for returning QoS 2
         if is_known and not lingers and not event.is_will_left:
             yield from self._wills.drop(client_id, event.connection)
         if session.state == LINGERING:
@@ -244,14 +257,16 @@ class Ownership:
         if self._is_of_session(client_id, event.connection):
             held = self._subscriptions.setdefault(client_id, {})
             for subscription in event.subscriptions:
-                held[subscription.filter] = subscription
+                before, held[subscription.filter] = held.get(subscription.filter), subscription
+                yield from self.returns.replaced(client_id, before)
                 yield Store(subscription_key(client_id, subscription.filter), subscription)
 
     def _unsubscribed(self, client_id: str, event: Unsubscribed, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
             held = self._subscriptions.get(client_id, {})
             for filter in event.filters:
-                if held.pop(filter, None) is not None:
+                if (before := held.pop(filter, None)) is not None:
+                    yield from self.returns.replaced(client_id, before)
                     yield Store(subscription_key(client_id, filter), None)
                     if (
                         self._sessions[client_id].state == OFFLINE
@@ -276,8 +291,19 @@ class Ownership:
 
     def _progressed(self, client_id: str, event: ApplicationProgress, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
-            self._progress[client_id] = event.progress
-            yield Store(progress_key(client_id), event.progress)
+            if (stored := self._progress.get(client_id)) is None:
+                yield from self.returns.application_began(client_id, event.progress.floor)
+            progress = self._progress[client_id] = (
+                updated(stored, event.progress) if stored else event.progress
+            )
+            yield Store(progress_key(client_id), progress)
+
+    def _declined(self, client_id: str, event: SharesDeclined, _now_ms: int) -> Iterator[Effect]:
+        if self._is_of_session(client_id, event.connection):
+            yield from self.returns.declined(client_id, event)
+
+    def _queued_late(self, client_id: str, event: QueuedLate, _now_ms: int) -> Iterator[Effect]:
+        return self.returns.queued_late(client_id, event)
 
     def _commanded(self, client_id: str, event: CommandGiven, now_ms: int) -> Iterator[Effect]:
         session = self._sessions.get(client_id)
@@ -290,7 +316,10 @@ class Ownership:
             yield Answer(session.node, client_id, wanted)  # whose gateway replies
         elif event.action == CHANGE:
             held = self._subscriptions.setdefault(client_id, {})
+            earlier = list(held.values())
             yield from changed(client_id, session, held, event)
+            for before in earlier:
+                yield from self.returns.replaced(client_id, before)
         elif event.action == CLEAR and session.state == OFFLINE:
             yield from self._end(client_id, _known_sent(session), now_ms)
             yield reply(event, DONE)
@@ -320,7 +349,10 @@ class Ownership:
 
     def expire(self, now_ms: int, most: int = 1_000) -> list[Effect]:
         """End up to `most` expired sessions, oldest first; also publish due wills and delete what is due."""
-        effects: list[Effect] = [*self.removals.due(now_ms), *self._wills.due(now_ms, most, MOST_WILL_BYTES)]
+        effects: list[Effect] = [
+            *self.removals.due(now_ms, self.returns),
+            *self._wills.due(now_ms, most, MOST_WILL_BYTES),
+        ]
         leftovers = ((one, self._sessions.get(one)) for one in self._leftovers.due(now_ms, most))
         effects += (Clear(one) for one, session in leftovers if session is None or not session.is_persistent)
         room = MOST_WILL_BYTES
@@ -445,6 +477,8 @@ class Ownership:
             sent=() if session is None else session.sent,
             is_sent_unknown=session is not None and session.is_sent_unknown,
             packet_ids=() if session is None else session.packet_ids,
+            has_left_group=session is not None and session.has_left_group,
+            has_lowered_qos=session is not None and session.has_lowered_qos,
         )
         yield self._store(client_id, granted)
         if granted.is_persistent and granted.client_type == APPLICATION:
@@ -461,6 +495,7 @@ class Ownership:
             is_sent_unknown=granted.is_sent_unknown,
             application=self._progress.get(client_id),
             packet_ids=granted.packet_ids,
+            may_decline=granted.is_persistent,
         )
         yield Answer(connect.node, client_id, answer)
 
@@ -485,6 +520,7 @@ class Ownership:
         """Delete the session and all its state. `sent` is None if unknown."""
         session = self._sessions[client_id]
         yield from self._wills.publish(client_id, session.connection)  # [MQTT-3.1.2-8]
+        yield from self.returns.application_ended(client_id, sent)
         shared = tuple(one for one in self.subscriptions(client_id) if is_group(one.filter))
         for filter in self._subscriptions.pop(client_id, {}):
             yield Unsubscribe(client_id, filter)
@@ -496,7 +532,8 @@ class Ownership:
         if session.is_persistent and session.client_type == APPLICATION:
             yield self.removals.queue(client_id, now_ms)
         elif session.is_persistent:
-            yield Release(client_id, shared, sent) if shared else Clear(client_id)
+            release = Release(client_id, () if session.has_lowered_qos else shared, sent)
+            yield release if shared or session.has_left_group else Clear(client_id)
             self._leftovers.queue(client_id, now_ms)
         yield self._store(client_id, None)
 
@@ -527,8 +564,11 @@ class Ownership:
             if not held:
                 del self._held[before.node, before.boot]
         self._waiting.discard(client_id)
-        if session is None:
-            return
+        if session is not None:
+            self._add(client_id, session)
+        self.returns.changed(client_id)
+
+    def _add(self, client_id: str, session: SessionRecord) -> None:
         self._sessions[client_id] = session
         if session.state != OFFLINE:
             self._held.setdefault((session.node, session.boot), set()).add(client_id)
@@ -574,5 +614,7 @@ _APPLIERS: dict[type, Callable[[Ownership, str, Any, int], Iterator[Effect]]] = 
     ExchangeConfirmed: Ownership._exchange_confirmed,
     ExchangeReleased: Ownership._exchange_released,
     ApplicationProgress: Ownership._progressed,
+    SharesDeclined: Ownership._declined,
+    QueuedLate: Ownership._queued_late,
     CommandGiven: Ownership._commanded,
 }

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import heapq
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from coordinator.sessions.effects import RemoveTopic, StoreRemoval
 
+_POSTPONE_MS = 1_000  # on top of the delay, which may be 0
 _AT_ONCE = 20
 """Topics deleted in one batch; each takes some milliseconds, while CONNECTs wait."""
 
@@ -48,13 +49,16 @@ class Removals:
         """The earliest time to call `due`; None if nothing is scheduled."""
         return self._heap[0][0] if self._heap else None
 
-    def due(self, now_ms: int) -> Iterator[RemoveTopic | StoreRemoval]:
-        """Delete a batch of due topics, oldest first."""
+    def due(self, now_ms: int, in_use: Container[str] = ()) -> Iterator[RemoveTopic | StoreRemoval]:
+        """Delete a batch of due topics, oldest first. Those of the clients in `in_use` are postponed."""
         left = _AT_ONCE
         while self._heap and self._heap[0][0] <= now_ms and left:
             at_ms, client_id = heapq.heappop(self._heap)
             if self._due.get(client_id) == at_ms:
                 left -= 1
+                if client_id in in_use:
+                    yield self.queue(client_id, now_ms + _POSTPONE_MS)
+                    continue
                 self.put(client_id, None)
                 yield RemoveTopic(client_id)
                 yield StoreRemoval(client_id, None)

@@ -18,6 +18,8 @@ from coordinator.sessions.liveness import Liveness
 from coordinator.sessions.node_id import await_sole_use, check_not_leased
 from coordinator.sessions.owner import Owner
 from coordinator.sessions.releases import Releases
+from coordinator.sessions.returns.reader import QueueReader
+from coordinator.sessions.returns.scheduler import ReturnScheduler
 from coordinator.sessions.transactions import Transactions
 from coordinator.sessions.will_publications import WillPublications
 from coordinator.shares.dispatcher import Dispatcher
@@ -49,12 +51,17 @@ class SessionsService:
         self._leases = Leases(context.reader, topics.edges, context.partitions[topics.edges])
         self._describer = GroupDescriber(kafka, self._group)
         self.liveness = Liveness(self._describer, self._leases, context.me)
-        self._releases = Releases(forwarding.open_backlogs())
+        ended, offline = (
+            forwarding.open_backlogs(),
+            forwarding.open_backlogs(),
+        )  # each serves one read at a time
+        self._backlogs = [one for one in (ended, offline) if one is not None]
+        returns = ReturnScheduler(QueueReader(context, offline, self._stopping.is_set), subscriptions.groups)
         publisher = publishing.batch_publisher(self._stopping.is_set)
         wills = WillPublications(kafka, topics, context.partitioner, publisher)
-        transactions = Transactions(context, wills, self._releases)
+        transactions = Transactions(context, wills, Releases(ended))
         fences = Fences(kafka, topics, self._leases)
-        self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones)
+        self.owner = Owner(context, self.liveness, transactions, fences, subscriptions.tombstones, returns)
         self.dispatcher = Dispatcher(
             context, subscriptions, forwarding.open_backlogs(), self.liveness.responsive
         )
@@ -95,7 +102,8 @@ class SessionsService:
         """Leave the groups. Call it once this node's last session event is durable."""
         self.owner.worker.stopping.set()
         self._stopping.set()
-        self._releases.cancel()
+        for backlogs in self._backlogs:
+            backlogs.cancel()
         stops = (self._stop_owner, self.dispatcher.stop, self._stop_liveness)
         await asyncio.gather(*(asyncio.to_thread(stop) for stop in stops))
 
@@ -105,7 +113,8 @@ class SessionsService:
 
     def _stop_owner(self) -> None:
         self.owner.stop()
-        self._releases.close()
+        for backlogs in self._backlogs:
+            backlogs.close()
 
     def _stop_liveness(self) -> None:
         self.liveness.stop()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from contracts import (
@@ -16,8 +16,7 @@ from contracts import (
 )
 from contracts.kafka_topics import MAX_SESSION_RECORD_BYTES, KafkaTopic, KafkaTopics
 from contracts.persisted_record import EventKind
-from contracts.persisted_record import Message as PersistedMessage
-from contracts.session_event import Granted, SessionAnswer
+from contracts.session_event import APPLICATION, Granted, SessionAnswer
 from contracts.session_subscriptions import portions_of
 from contracts.wall_clock import epoch_ms
 from coordinator.context import CoordinatorContext
@@ -30,6 +29,7 @@ from coordinator.sessions.effects import (
     PublishWill,
     Release,
     Reply,
+    Return,
     Store,
     StoreRemoval,
 )
@@ -38,12 +38,15 @@ from coordinator.sessions.plain_effects import PlainEffects
 from coordinator.sessions.releases import Releases
 from coordinator.sessions.topic_removal import TopicRemoval
 from coordinator.sessions.will_publications import WillPublications
+from coordinator.shares.applications.requeue import returned_record
 from kafkaio import KafkaError, KafkaException, Producer, TopicPartition
 from kafkaio.clients import new_producer
 from kafkaio.groups.role import GroupBatch
 from kafkaio.transactions import Transaction
 
 log = logging.getLogger(__name__)
+
+_ACKED = 10_000  # offsets in one record
 
 Decided = list[tuple[OwnedPartition, list[Effect]]]
 """Partitions and their effects."""
@@ -57,7 +60,7 @@ class Transactions:
     def __init__(self, context: CoordinatorContext, wills: WillPublications, releases: Releases) -> None:
         kafka, topics = context.kafka, context.topics
         self._kafka, self._topics, self._destinations = kafka, topics, context.destinations
-        self._wills, self._releases = wills, releases
+        self._wills, self._releases, self._context = wills, releases, context
         self._plain = PlainEffects(kafka, topics, context.partitions[topics.subscriptions])
         self._removal = TopicRemoval(kafka, topics)
         self._deferred: Producer | None = None
@@ -76,13 +79,13 @@ class Transactions:
         responses = [response for effect in effects for response in self._responses(effect)]
         unavailable = self._destinations.unavailable(topic for topic, _, _ in responses)
         # After the tombstones, so that no dispatcher chooses these members any more (shares/commits.py).
-        releases = [(one, self._releases.returned(one)) for one in effects if isinstance(one, Release)]
+        returns = self._releases.returns(effects)
         wills = [effect for effect in effects if isinstance(effect, PublishWill)]
         prepared = self._wills.prepare(wills) if wills else None
 
         def write(transaction: Transaction) -> None:
-            for release, messages in releases:
-                self._release(transaction, release, messages)
+            for returned in returns:
+                self._return(transaction, returned)
             for owned, some in decided:
                 for effect in some:
                     self._store(transaction, owned.number, effect)
@@ -93,6 +96,10 @@ class Transactions:
                 self._wills.write(transaction, prepared)
 
         batch.commit([self._offset(one) for one, _ in decided], write)
+        for returned in returns:
+            counters = self._context.counters
+            counters.shared_returned += len(returned.messages)
+            counters.drop_shared(sent=returned.dropped_sent, unreachable=returned.dropped_without_topic)
         for topic, key, value in responses:
             if topic.name in unavailable:
                 self._defer(topic.name, key, value)
@@ -108,12 +115,22 @@ class Transactions:
         census = session_census.encode(owned.ownership.census)
         return TopicPartition(self._topics.session_requests, owned.number, owned.next_offset, census)
 
-    def _release(
-        self, transaction: Transaction, release: Release, messages: Sequence[PersistedMessage]
-    ) -> None:
+    def _return(self, transaction: Transaction, returned: Return) -> None:
+        topics, messages = self._topics, returned.messages
+        if returned.client_type == APPLICATION:
+            for message in messages:
+                topic, headers = returned_record(self._context, message.filter, message.headers)
+                transaction.produce(topic, message.value, message.filter.encode(), headers)
+            return
         for message in messages:
-            transaction.produce(self._topics.shares, message.value, message.filter.encode(), message.headers)
-        self._clear(transaction, release.client_id)
+            transaction.produce(topics.shares, message.value, message.filter.encode(), message.headers)
+        # Also before a `cleared`, so that a later `Recover` can tell which messages have returned.
+        for start in range(0, len(messages), _ACKED):
+            offsets = (one.offset for one in messages[start : start + _ACKED])
+            value, event = persisted_record.encode_event(EventKind.ACKED, offsets)
+            transaction.produce(
+                topics.persisted, value, persisted_record.encode_key(returned.client_id), event
+            )
 
     def _clear(self, transaction: Transaction, client_id: str) -> None:
         """Outside the transaction, a stalled owner's event could discard the queue of a later session (I6)."""
@@ -125,7 +142,7 @@ class Transactions:
             value = None if effect.record is None else session_record.encode(effect.record)
             headers = session_record.headers_of(effect.record)
             transaction.produce(self._topics.sessions, value, effect.key, headers, partition)
-        elif isinstance(effect, Clear):
+        elif isinstance(effect, Clear | Release):
             self._clear(transaction, effect.client_id)
         elif isinstance(effect, StoreRemoval):
             value = None if effect.due_at_ms is None else removal_record.encode(effect.due_at_ms)

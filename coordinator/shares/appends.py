@@ -13,7 +13,6 @@ from coordinator.shares.writing import Decided, Records
 from kafkaio import Kafka, KafkaError, KafkaException, Message, Producer
 from kafkaio.clients import new_producer
 from kafkaio.producing import OnDelivery
-from kafkaio.records import position_of
 from kafkaio.transactions import RecordWriter
 from sluicemq.formats.message_topics import LARGEST_RECORD_BYTES
 
@@ -25,12 +24,12 @@ _SETTINGS = {
 
 
 class Queued(NamedTuple):
-    """A delivery into a session, and its position in the persisted log."""
+    """A delivery into a session, and its offset in the persisted log."""
 
     source: DispatchedPartition
     write: Deliver
-    partition: int
-    offset: int
+    offset: int | None
+    """Unknown (None or negative) if a retry found the record already written."""
 
 
 @dataclass
@@ -55,7 +54,7 @@ class Appended:
         self, source: DispatchedPartition, write: Deliver, error: KafkaError | None, record: Message
     ) -> None:
         if error is None:
-            self.queued.append(Queued(source, write, *position_of(record)))
+            self.queued.append(Queued(source, write, record.offset()))
         else:
             self.error = error
 
@@ -72,7 +71,8 @@ class Appends:
         if self._producer is None:
             self._producer = new_producer(self._kafka, _SETTINGS)
             with suppress(KafkaException):
-                self._producer.list_topics(self._records.topics.persisted, timeout=_CONNECT)
+                for topic in (self._records.topics.persisted, self._records.topics.session_requests):
+                    self._producer.list_topics(topic, timeout=_CONNECT)
         return self._producer
 
     def append(self, decided: Decided) -> Appended:

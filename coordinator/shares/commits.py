@@ -41,8 +41,9 @@ def changed_members(view: SubscriptionView, deliveries: Iterable[Deliver]) -> se
     """The recipients, with their groups, that have left or changed by now. Raises as `catch_up` does."""
     chosen = {(write.message.group, id(write.member)): write.member for write in deliveries}
     view.catch_up()
-    members = {group: set(view.groups.members(group)) for group in {group for group, _ in chosen}}
-    return {(group, member) for (group, _), member in chosen.items() if member not in members[group]}
+    # By identity: an equal member may belong to a new session.
+    members = {group: set(map(id, view.groups.members(group))) for group in {group for group, _ in chosen}}
+    return {(group, member) for (group, identity), member in chosen.items() if identity not in members[group]}
 
 
 class _Background(NamedTuple):

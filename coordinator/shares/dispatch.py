@@ -14,13 +14,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
-from operator import attrgetter
 
 from contracts.probe_record import is_answer
 from contracts.routed_record import decode_route
 from contracts.share_strategies import UNKNOWN, Origin, Strategies, Strategy
 from contracts.shared_record import (
-    SOURCES,
     DispatchState,
     RecordHeaders,
     decode_origin,
@@ -32,7 +30,6 @@ from sluicemq.formats.errors import RecordError
 
 PORTION = 500  # parked messages in one transaction …
 PORTION_BYTES = 8 << 20  # … and their bytes
-_WITHDRAWN = 20_000  # the latest withdrawn deliveries that are remembered; a batch has at most 1,000
 
 MembersOf = Callable[[str], Sequence[Member]]
 Nodes = Collection[str] | None
@@ -95,14 +92,14 @@ class Mark:
 
 
 @dataclass(frozen=True, slots=True)
-class Withdraw:
-    """Remove these offsets from a member's session, because they are dispatched again."""
+class Report:
+    """Tell a session's owner that the deliveries at these offsets may have arrived after the member left."""
 
     client_id: str
     offsets: tuple[int, ...]
 
 
-Write = Deliver | Park | Unpark | Mark | Withdraw
+Write = Deliver | Park | Unpark | Mark | Report
 _WITH_MESSAGE = (Deliver, Park)
 
 
@@ -156,8 +153,6 @@ class Dispatch:
     """Taken, and not planned or not committed yet."""
     written_offset: int = 0
     """The records before it need no write, even if the state is older."""
-    _withdrawn: dict[tuple[int, int], None] = field(default_factory=dict)
-    """Their ids, oldest first."""
     _group_strategies: dict[str, Strategy] = field(default_factory=dict)
     _before: tuple[int, frozenset[str]] | None = None
 
@@ -176,20 +171,12 @@ class Dispatch:
         except RecordError:
             self.unreadable += 1
             return
-        if is_of_dispatcher(route.partition):  # returned by a member, which writes it once
-            is_repeat = (route.partition, route.offset) in self._withdrawn
-        else:
-            is_repeat = self.state.repeats.is_repeat(route.partition, route.offset, "", route.filter)
+        is_returned = is_of_dispatcher(route.partition)  # which is written once
+        is_repeat = not is_returned and self.state.repeats.is_repeat(
+            route.partition, route.offset, "", route.filter
+        )
         if not is_repeat and offset >= self.written_offset:
             self.pending.append(SharedMessage(route.filter, qos, value or b"", headers, origin, offset))
-
-    def retake(self, partition: int, withdrawn: Iterable[Deliver]) -> None:
-        """Take deliveries into sessions again, after `planned`. If their member returns them too, that is skipped."""
-        for write in sorted(withdrawn, key=attrgetter("sequence")):
-            self.pending.append(write.message)
-            self._withdrawn[SOURCES + partition, write.sequence] = None
-        for old in list(self._withdrawn)[:-_WITHDRAWN]:
-            del self._withdrawn[old]
 
     def plan(self, members_of: MembersOf, nodes: Nodes = None) -> list[Write]:
         """Choose members for the pending messages. Call `planned` once the writes are durable."""

@@ -8,31 +8,31 @@ acknowledgement, so they keep one order.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from typing_extensions import override
 
 from contracts.consumer_groups import shares_group
 from coordinator.context import CoordinatorContext
 from coordinator.forwarding.backlogs import Backlogs
-from coordinator.shares.appends import Appends
-from coordinator.shares.commits import Commits, MembersChangedError
+from coordinator.shares.appends import Appends, Queued
+from coordinator.shares.commits import Commits, MembersChangedError, changed_members
 from coordinator.shares.dispatch import (
     Deliver,
     Park,
+    Report,
     SharedMessage,
-    Withdraw,
     Write,
     is_abandoned,
     portions_of,
     receiver,
 )
 from coordinator.shares.partition import DispatchedPartition
-from coordinator.shares.stranded import Stranded, withdrawals_of
 from coordinator.shares.writing import Decided, Records
 from coordinator.subscriptions.service import SubscriptionService
 from kafkaio.groups.role import GroupBatch, GroupRole, GroupSpec, Takeover
 from kafkaio.groups.worker import GroupWorker
+from sluicemq.kafka.errors import KafkaNotReadyError
 from stores.errors import StoreUnavailableError
 
 _IDLE = 0.5  # seconds that a poll may wait; stopping and the last commit depend on it
@@ -79,7 +79,6 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         self._records = Records(topics, context.destinations)
         self._appends = Appends(context.kafka, self._records)
         self._commits = Commits(self._records, self._view, context.round_trip, context.config.session_timeout)
-        self._stranded = Stranded(context.kafka, topics.persisted, self._view, self._cancelled.is_set)
         self._latest: dict[int, DispatchedPartition] = {}
         """By number, also after a reload or a rebalance has taken it."""
 
@@ -139,11 +138,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         if any(writes for _, writes in planned):
             self._appends.connect()  # it gets ready during the first batch, which takes a transaction
         self._commits.check(batch)  # the process may have stalled since
-        appended = [(one, writes) for one, writes in planned if one.may_append(writes)]
-        withdrawals = self._append(appended)
-        rest = [(one, writes) for one, writes in planned if one.dispatch.pending and one not in withdrawals]
-        if rest or withdrawals:
-            self._commit([*rest, *self._plan(list(withdrawals))], withdrawals, batch)
+        self._append([(one, writes) for one, writes in planned if one.may_append(writes)])
+        if rest := [(one, writes) for one, writes in planned if one.dispatch.pending]:
+            self._commit(rest, batch)
 
     def _find_due(self, partitions: Iterable[DispatchedPartition]) -> None:
         changed = self._view.groups.take_changed()
@@ -154,48 +151,50 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         nodes = self._reachable({message.group for one in busy for message in one.dispatch.pending})
         return [(one, one.dispatch.plan(self._view.groups.members, nodes)) for one in busy]
 
-    def _append(self, planned: Decided) -> dict[DispatchedPartition, list[Withdraw]]:
-        """Write without a transaction. Returns the partitions with deliveries that have to be decided again."""
+    def _append(self, planned: Decided) -> None:
+        """Write without a transaction."""
         appended = self._appends.append(planned)
+        if appended.queued:
+            self._report_late(appended.queued)
         self._planned(planned, appended.dropped)
-        stranded = self._stranded.among(appended.queued)
-        withdrawals = {}
-        for partition, _ in planned:
-            if own := [one for one in stranded if one.source is partition]:
-                partition.dispatch.retake(partition.number, (one.write for one in own))
-                withdrawals[partition] = withdrawals_of(own)
-            else:
-                partition.written()
-        return withdrawals
 
-    def _commit(
-        self, planned: Decided, withdrawals: Mapping[DispatchedPartition, Sequence[Withdraw]], batch: _Batch
-    ) -> None:
+    def _report_late(self, queued: Sequence[Queued]) -> None:
+        """A member's subscription changes before its owner reads its queue, so only then can that read miss these."""
+        changed = changed_members(self._view, [one.write for one in queued])
+        late: dict[tuple[DispatchedPartition, str], list[int]] = {}
+        for partition, write, offset in queued if changed else ():
+            if (write.message.group, write.member) in changed:
+                if offset is None or offset < 0:
+                    raise KafkaNotReadyError(
+                        "Kafka did not report the offset of a delivery to a member that left"
+                    )
+                late.setdefault((partition, write.member.client_id), []).append(offset)
+        self._appends.append([(one, [Report(member, tuple(own))]) for (one, member), own in late.items()])
+
+    def _commit(self, planned: Decided, batch: _Batch) -> None:
         while True:
-            decided = [(one, [*withdrawals.get(one, ()), *writes]) for one, writes in planned]
             try:
-                dropped = self._commits.commit(batch, decided)
+                dropped = self._commits.commit(batch, planned)
                 break
             except MembersChangedError:
                 for one, _ in planned:
                     one.dispatch.undo()
                 planned = self._plan([one for one, _ in planned])
         self._planned(planned, dropped)
-        for one, _ in planned:
-            one.written()
 
     def _planned(self, planned: Decided, dropped: int) -> None:
         """The writes are durable, except for `dropped` deliveries."""
         counters, delivered = self._context.counters, 0
         for one, writes in planned:
             one.dispatch.planned()
+            one.written()
             parked = [write.message.group for write in writes if isinstance(write, Park)]
             one.due.update(parked)  # messages parked only to keep the order are delivered next
             counters.shared_parked += len(parked)
             delivered += sum(isinstance(write, Deliver) for write in writes)
-            counters.shared_dropped += one.dispatch.take_dropped()
+            counters.drop_shared(no_member=one.dispatch.take_dropped())
         counters.shared_deliveries += delivered - dropped
-        counters.shared_dropped += dropped
+        counters.drop_shared(unreachable=dropped)
 
     def _reachable(self, groups: Iterable[str]) -> Collection[str]:
         """The nodes with online members of these groups that are responsive and can be written to."""
@@ -211,7 +210,9 @@ class Dispatcher(GroupRole[DispatchedPartition]):
         for name in sorted(partition.due & partition.dispatch.parked):
             members = self._view.groups.members(name)
             if is_abandoned(members):
+                count = len(backlogs.read(name))
                 self._commit_given(partition, partition.dispatch.give(name, [], None, True), batch)
+                self._context.counters.drop_shared(no_member=count)
             elif receiver(members) is not None:
                 self._give(partition, name, backlogs, batch)
         partition.due.clear()
@@ -233,5 +234,5 @@ class Dispatcher(GroupRole[DispatchedPartition]):
                     dispatch.undo()
 
     def _commit_given(self, partition: DispatchedPartition, writes: list[Write], batch: _Batch) -> None:
-        self._context.counters.shared_dropped += self._commits.commit(batch, [(partition, writes)])
+        self._context.counters.drop_shared(unreachable=self._commits.commit(batch, [(partition, writes)]))
         partition.dispatch.given()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from contracts import persisted_record, shared_record
+from contracts import persisted_record, session_event, shared_record
 from contracts.kafka_topics import KafkaTopics
 from contracts.persisted_record import EventKind
 from coordinator.node_topics import node_topic
-from coordinator.shares.dispatch import Deliver, Mark, Park, Unpark, Withdraw, Write
+from coordinator.shares.dispatch import Deliver, Mark, Park, Report, Unpark, Write
 from coordinator.shares.partition import DispatchedPartition
 from kafkaio.destinations import Destinations
 from kafkaio.producing import OnDelivery
@@ -85,7 +85,7 @@ class Records:
         self,
         writer: RecordWriter,
         number: int,
-        write: Park | Unpark | Mark | Withdraw,
+        write: Park | Unpark | Mark | Report,
         on_delivery: OnDelivery | None,
     ) -> None:
         topics = self.topics
@@ -96,8 +96,10 @@ class Records:
         elif isinstance(write, Mark):
             key = shared_record.encode_state_key(number, write.group)
             writer.produce(topics.share_states, b"{}" if write.is_parked else None, key, [], number)
+        elif isinstance(write, Report):
+            value = session_event.encode(session_event.QueuedLate(write.offsets))
+            writer.produce(topics.session_requests, value, write.client_id.encode(), [], -1, on_delivery)
         else:
             kind = EventKind.CLEARED if write.offsets is None else EventKind.ACKED
             value, event = persisted_record.encode_event(kind, write.offsets or ())
-            owner = write.group if isinstance(write, Unpark) else write.client_id
-            writer.produce(topics.persisted, value, persisted_record.encode_key(owner), event)
+            writer.produce(topics.persisted, value, persisted_record.encode_key(write.group), event)

@@ -1,4 +1,4 @@
-"""The members of each share group. The event loop writes them; the dispatcher's thread reads them."""
+"""The members of each share group. The event loop writes them; other threads read them."""
 
 from __future__ import annotations
 
@@ -33,6 +33,9 @@ class ShareGroups:
         self._snapshots: dict[str, tuple[Member, ...]] = {}
         self._changed: set[str] = set()
         self._applications: dict[str, set[str]] = {}
+        self._online: dict[str, set[str]] = {}
+        self.version = 0
+        """Rises after a member has joined or changed."""
 
     def put(self, record: SubscriptionRecord) -> None:
         """Apply a record. Unshared subscriptions are ignored, and APPLICATIONs have their own dispatchers."""
@@ -42,12 +45,16 @@ class ShareGroups:
         if record.kind == APPLICATION_KIND:
             self.remove(record.client_id, group)
             self._applications.setdefault(group, set()).add(record.client_id)
+            self.version += 1
             return
         self._remove_application(record.client_id, group)
         member = Member(record.client_id, record.node, record.qos, record.kind == DEVICE_KIND, record.online)
         with self._lock:
             self._groups.setdefault(group, {})[record.client_id] = member
+            online = self._online.setdefault(group, set())
+            (online.add if member.is_online else online.discard)(record.client_id)
             self._change(group)
+        self.version += 1
 
     def remove(self, client_id: str, filter: str) -> None:
         """Apply a tombstone."""
@@ -58,8 +65,9 @@ class ShareGroups:
             members = self._groups.get(filter)
             if members is None or members.pop(client_id, None) is None:
                 return
+            self._online[filter].discard(client_id)
             if not members:
-                del self._groups[filter]
+                del self._groups[filter], self._online[filter]
             self._change(filter)
 
     def members(self, group: str) -> tuple[Member, ...]:
@@ -82,6 +90,14 @@ class ShareGroups:
         if client_id in applications:
             return len(applications) > 1
         return any(member.client_id != client_id for member in self.members(group))
+
+    def has_taker(self, client_id: str, group: str) -> bool:
+        """Whether a member has another that is online. For APPLICATIONs that is unknown, so any other counts."""
+        applications = self._applications.get(group, ())
+        if client_id in applications:
+            return len(applications) > 1
+        with self._lock:
+            return any(other != client_id for other in self._online.get(group, ()))
 
     def take_changed(self) -> set[str]:
         """The groups that have changed since the previous call."""

@@ -98,6 +98,16 @@ COUNTED = (
         },
         "outcome",
     ),
+    Counted(
+        "shared_messages_dropped",
+        "Shared-subscription messages dropped.",
+        {
+            "no_member": "shared_dropped_no_member",
+            "unreachable": "shared_dropped_unreachable",
+            "sent_at_qos2": "shared_dropped_sent",
+        },
+        "reason",
+    ),
     Counted("deliveries", "Messages sent to clients, or queued for them.", "deliveries"),
     Counted(
         "deliveries_dropped",

@@ -9,21 +9,30 @@ from itertools import count
 
 from contracts.application_shares import source_of
 from contracts.link.application_shares import RequeueShared, SharedRequeued, ShareRejection, parse_group
-from contracts.shared_record import encode_dispatched
+from contracts.shared_record import RecordHeaders, encode_dispatched
 from coordinator.context import CoordinatorContext
 from coordinator.logs import report
 from coordinator.services import Answer, Peer
 from coordinator.shares.applications.start_offsets import StartOffsets
 
+# Ascending ids, which the dispatchers of earlier releases do not take for duplicates.
+_IDS = count(time.time_ns() // 1_000)
+
+
+def returned_record(
+    context: CoordinatorContext, group: str, headers: RecordHeaders
+) -> tuple[str, RecordHeaders]:
+    """The Kafka topic and the headers with which a message returns to its group, whose name is the key."""
+    topic = context.topics.application_share(parse_group(group).filter)
+    return topic, encode_dispatched(headers, source_of("", context.node, 0), next(_IDS), group)
+
 
 class Requeues:
-    """Answers `RequeueShared`."""
+    """Answers `RequeueShared`, for edges of release 0.2.0."""
 
     def __init__(self, context: CoordinatorContext, offsets: StartOffsets) -> None:
         self._context, self._offsets = context, offsets
         self._lookups: dict[str, asyncio.Future[ShareRejection | None]] = {}
-        # Ascending ids, which the dispatchers of earlier releases do not take for duplicates.
-        self._ids = count(time.time_ns() // 1_000)
         context.services.on_query(RequeueShared, self._requeue)
 
     def _requeue(self, peer: Peer, query: RequeueShared, answer: Answer) -> None:
@@ -50,9 +59,9 @@ class Requeues:
 
     def _append(self, query: RequeueShared, answer: Answer) -> None:
         context, group = self._context, query.group
-        headers = encode_dispatched(query.headers, source_of("", context.node, 0), next(self._ids), group)
+        topic, headers = returned_record(context, group, query.headers)
         context.appender.enqueue(
-            context.topics.application_share(parse_group(group).filter),
+            topic,
             query.value,
             group.encode(),
             [(name, value or b"") for name, value in headers],

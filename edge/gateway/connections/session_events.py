@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contracts import session_event
 from contracts.link.port import Done, Link, Log
-from contracts.session_event import CommandGiven, SessionEvent
+from contracts.session_event import CommandGiven, QueuedLate, SessionEvent
 from kafkaio.batching import Batcher
 
 # Seconds between batches. In a connect storm, Kafka takes many events at the cost of one.
@@ -36,5 +36,5 @@ class SessionEvents:
                 session_event.encode(event),
                 session_event.headers_of(event),
                 done,
-                connection_id="" if isinstance(event, CommandGiven) else event.connection,
+                connection_id="" if isinstance(event, CommandGiven | QueuedLate) else event.connection,
             )

@@ -86,10 +86,11 @@ class SessionHandle:
     sent: tuple[int, ...] | None = None
     """Offsets of unacknowledged deliveries, in the persisted log or an APPLICATION's topic. None while those of the
     previous connection still apply."""
+    is_sent_partial: bool = False
+    """As in `ConnectionEnded`."""
+    may_decline: bool = False
     packet_ids: tuple[int, ...] = ()
     """As in its grant."""
-    is_evicted: bool = False
-    """Whether this node ends the connection, as for a takeover, so that another may be waiting for the session."""
 
     def enter(self, phase: Phase) -> None:
         """Move to a phase that may follow the present one."""

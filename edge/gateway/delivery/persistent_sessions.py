@@ -64,17 +64,13 @@ class PersistentSessions:
     def leave(self, connection: Connection, is_persistent: bool, done: Callable[[], None]) -> None:
         """Stop serving a connection's subscriptions, remove them unless the session persists, and call back.
 
-        By then, its share groups have got back what it was not sent.
+        By then, a clean session has returned its messages to their share groups. A persistent one's owner does that.
         """
 
         def left() -> None:
             if not is_persistent:
                 self._returning.leave(connection)
-                done()
-            elif (feeds := self._feeds(connection)) is not None:
-                feeds.release(connection, done)
-            else:
-                done()
+            done()
 
         self._subscribing.leave(connection, is_persistent, left)
 

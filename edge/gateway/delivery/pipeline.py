@@ -53,7 +53,9 @@ class DeliveryPipeline:
         context.messages.follow(config.topics.downlink(config.node), fanout.take)
         context.messages.follow(config.topics.share_downlink(config.node), fanout.take)
         devices = (
-            Devices(context, local, Streams(context, deduplication, tracing)) if context.has_store else None
+            Devices(context, local, Streams(context, deduplication, tracing), session_events)
+            if context.has_store
+            else None
         )
         self._applications = Applications(context, local, deduplication, session_events)
         self.sessions = PersistentSessions(

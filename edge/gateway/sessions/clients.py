@@ -135,6 +135,7 @@ class Clients:
         self.stop_waiting(handle)
         handle.enter(Phase.CONNECTED)
         handle.session_present, handle.packet_ids = answer.session_present, answer.packet_ids
+        handle.may_decline = answer.may_decline
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
@@ -256,7 +257,6 @@ class Clients:
 
     def end(self, handle: SessionHandle, reason: ReasonCode) -> None:
         """End a connection in any phase."""
-        handle.is_evicted = True
         if (connection := self._registry.get(handle.id)) is None:
             return
         if self._spooling is not None and connection.core.state is State.CONNECTED:
@@ -277,6 +277,7 @@ class Clients:
             sent=handle.sent or (),
             is_will_left=self._registry[handle].is_will_triggered,
             is_unfed=handle.sent is None,
+            is_sent_partial=handle.is_sent_partial,
         )
         self._send(handle, ended)
         self.remove(handle)
@@ -340,7 +341,6 @@ class Clients:
             self.end(handle, ReasonCode.SESSION_TAKEN_OVER)
         else:
             self._counters.takeovers += not connection.core.is_draining
-            handle.is_evicted = True
             connection.disconnect_after_backlog(ReasonCode.SESSION_TAKEN_OVER)
         if self._spooling is not None and connection.core.is_draining:
             self._spooling.draining(handle)

@@ -125,7 +125,7 @@ class Edge:
 
     def __init__(self, world, node="gw1", max_queued=1_000, max_bytes=1 << 20, *, is_local=False):
         self.world, self.result, self.fenced_logs = world, Result(), set(Log)
-        self.returned, self.return_result = [], Result()
+        self.declined, self.decline_result = [], Result()
         self.local, self.deduplication, self.counters = (
             LocalSubscriptions(),
             DeduplicationOffsets(),
@@ -142,23 +142,24 @@ class Edge:
             config=config, incarnation="boot", counters=self.counters, link=self.link, messages=self
         )
         self.devices = Devices(
-            context, self.local, Streams(context, self.deduplication, SimpleNamespace(active=None))
+            context, self.local, Streams(context, self.deduplication, SimpleNamespace(active=None)), self
         )
         world.edges.append(self)
 
     def follow(self, topic, take):
         self.downlink, self._take = topic, take
 
+    def send(self, _client_id, event, done):
+        """As `SessionEvents`, for declined messages."""
+        if self.decline_result.error is None:
+            self.declined += (self.world.log[offset].value() for offset in event.offsets)
+        asyncio.get_running_loop().call_soon(done, self.decline_result)
+
     def step(self):
         self.relay.heartbeat(0)
         self._take([Message(value=value) for value in self.world.consume(self.downlink)])
         appended, self.link.appended = self.link.appended, []
         for record in appended:
-            if record.log is Log.RETURNED_SHARES:
-                if self.return_result.error is None:
-                    self.returned.append(record.value)
-                record.done(self.return_result)
-                continue
             assert record.connection_id == FakeConnection.id
             result = self.result if record.log in self.fenced_logs else Result()
             if result.error is None:

@@ -227,5 +227,4 @@ class World:
         dispatcher = Dispatcher(self.context, self, self, set)
         dispatcher._appends.connect = lambda: Producer(self)
         dispatcher._commits._thread, dispatcher._commits._clock = Inline(), lambda: self.now
-        dispatcher._stranded._offsets = dispatcher._stranded._reader = self
         return dispatcher

@@ -68,7 +68,6 @@ class Handovers(World):
 
 @pytest.mark.parametrize("seed", range(100))
 def test_nothing_is_lost_and_only_a_fault_repeats_below_qos_2(seed, monkeypatch):
-    monkeypatch.setattr("coordinator.shares.stranded._ACKNOWLEDGEMENTS", -1)
     if seed % 3 == 0:
         monkeypatch.setattr(shared_record, "RESERVED", 12)
         monkeypatch.setattr("coordinator.shares.dispatch.PORTION", 3)

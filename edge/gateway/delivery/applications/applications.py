@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import aclosing
 from functools import partial
 
 from contracts.application_progress import Progress
@@ -17,12 +15,9 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.readers import Readers
-from edge.gateway.delivery.applications.scan import ShareScan
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender
-from edge.gateway.link.replies import ask
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.mqtt.states import State
@@ -42,19 +37,16 @@ class Applications(Feeds[ApplicationFeed]):
         deduplication: DeduplicationOffsets,
         events: SessionEvents,
     ) -> None:
-        super().__init__(context, local)
+        super().__init__(context, local, events)
         config = context.config
         self._topics = config.topics
-        self._deduplication, self._events = deduplication, events
+        self._deduplication = deduplication
         self._bounds = Bounds(config.max_queued, config.max_queued_bytes, config.application_replay_rate)
         self._readers = Readers(config.connection, is_remote=context.link.is_remote)
         self._reporting = ProgressReporter(events.send)
 
     async def stop(self) -> None:
         """Stop reading."""
-        for task in self._releasing:
-            task.cancel()
-        await asyncio.gather(*self._releasing, return_exceptions=True)
         await self._readers.stop()
 
     def resume(
@@ -90,9 +82,7 @@ class Applications(Feeds[ApplicationFeed]):
             connection, topic, self._counters, partial(self._local.counting, connection), resumption
         )
         hold = partial(self._readers.hold, topic)
-        requeuing = self._requeuing(
-            connection, lambda message, is_returned: feed.requeued(message, is_returned)
-        )
+        requeuing = self._requeuing(connection, lambda messages: feed.declined(messages))
         feed: ApplicationFeed = ApplicationFeed(
             sender,
             connection.id,
@@ -104,7 +94,7 @@ class Applications(Feeds[ApplicationFeed]):
             hold,
             requeuing,
         )
-        self._feeds[connection], self._members[connection] = feed, (feed, requeuing)
+        self._feeds[connection] = feed
         self._readers.begin(topic, start.progress.floor, feed)
         connection.feed = feed
         connection.send_first(feed.progress)
@@ -112,39 +102,16 @@ class Applications(Feeds[ApplicationFeed]):
 
     def detach(self, connection: Connection, settled: Callable[[], None]) -> list[int] | None:
         """Stop delivering and report the final progress. Returns the unacknowledged offsets, if delivery began."""
-        feed = self._feeds.pop(connection, None)
+        feed = self._remove(connection)
+        if feed is not None and connection.handle is not None:
+            connection.handle.is_sent_partial = feed.is_sent_partial
         sent = None
         if feed is not None:
             self._readers.end(self._topics.application(feed.client_id))
             sent = feed.end()
-            self._members[connection][1].sent = set(sent)
             self._reporting.settle(feed)
         settled()  # the connection's end follows the progress in the same log
         return sent
-
-    async def _scan(self, connection: Connection, feed: ApplicationFeed, requeuing: Requeuing) -> None:
-        client_id, reading = connection.client_id, feed.reading
-        opened = await ask(self._link, OpenApplicationTopic(client_id, is_new=False))
-        if opened.error is not None or opened.end <= reading.floor:
-            return
-        topic = self._topics.application(client_id)
-        scan = ShareScan(self._readers, topic, client_id, range(reading.floor, opened.end))
-        async with aclosing(scan.batches()) as batches:
-            async for messages in batches:
-                if not feed.can_requeue:
-                    log.warning(
-                        "Client %s has too many queued messages to return them all to its share groups. The rest wait "
-                        "for its next connection.",
-                        client_id,
-                        extra={"client": client_id},
-                    )
-                    return
-                await requeuing.requeue(one for one in messages if reading.needs_publish(one.offset))
-
-    def _settle(self, connection: Connection, feed: ApplicationFeed, done: Callable[[], None]) -> None:
-        del connection
-        self._reporting.settle(feed)
-        done()  # the connection's end follows the progress in the same log
 
     def _start(self, granted: Granted, end: int) -> Start:
         progress, client_id = granted.application, granted.client_id

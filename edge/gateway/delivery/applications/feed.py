@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from contracts import probe_record
@@ -18,7 +18,7 @@ from contracts.routed_record import decode_route
 from contracts.shared_record import is_of_dispatcher
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
-from edge.gateway.delivery.requeuing import Requeuing, restore
+from edge.gateway.delivery.requeuing import Requeuing
 from edge.gateway.delivery.sender import Sender
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from kafkaio import Message as KafkaMessage
@@ -102,7 +102,7 @@ class ApplicationFeed:
             see: Receives each source partition and offset, so that later subscriptions start after them.
             reporting: Receives the progress.
             hold: Pauses (True) or resumes reading.
-            requeuing: Takes the messages of share groups that the client has left, and calls `requeued`.
+            requeuing: Takes the messages of share groups that the client has left, and calls `declined`.
         """
         self.client_id = sender.client_id
         self.connection_id = connection_id
@@ -133,7 +133,16 @@ class ApplicationFeed:
             requeuing.uncertain_end = start.replay_end if start.sent is None else 0
 
     @property
-    def can_requeue(self) -> bool:
+    def is_sent_partial(self) -> bool:
+        """Whether a lost node may have sent messages that this feed has not reached."""
+        return self._is_guessed and self._next_offset < self._replay_end
+
+    @property
+    def _next_offset(self) -> int:
+        return self._unsent[0].offset if self._unsent else max(self.reading.position, self._read_end)
+
+    @property
+    def _can_requeue(self) -> bool:
         """Whether the progress has room for more returned messages."""
         return self.reading.done_above_floor + self._being_requeued < MAX_REQUEUED
 
@@ -198,14 +207,14 @@ class ApplicationFeed:
 
     def progress(self, end: int = 0) -> int | None:
         """The offset that it has reached; None once the backlog and all before `end` are sent, or are being paced."""
-        offset = self._unsent[0].offset if self._unsent else max(self.reading.position, self._read_end)
+        offset = self._next_offset
         return offset if offset < max(end, self._replay_end) and self._timer is None else None
 
     def pump(self) -> None:
         """Send what the window has room for, in order."""
         if self._is_over:
             return
-        if self._requeuing is not None and self.can_requeue:
+        if self._requeuing is not None and self._can_requeue:
             self._requeuing.sweep(self._unsent)
         while self._releases and self._sender.can_send(self._releases[0]):
             self._sender.release(self._releases.popleft())
@@ -225,14 +234,14 @@ class ApplicationFeed:
         self._sender.connection.changed()
         self._balance()
 
-    def requeued(self, message: Message, is_returned: bool) -> None:
-        """A message was offered to its share group."""
-        if is_returned:
+    def declined(self, messages: Sequence[Message]) -> None:
+        """The session's owner returns these messages to their share groups."""
+        if self._is_over:
+            return
+        for message in messages:
             self._bytes -= len(message.value)
             self.reading.done(message.offset)
-            self._reporting.note(self, lambda: None)  # at once: until then, a crash repeats the message
-        else:
-            restore(self._unsent, message)
+        self._reporting.gather(self)
         self.pump()
 
     def _may_send(self, offset: int) -> bool:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from enum import Enum, auto
 
-from contracts.application_progress import Progress, offsets_of, ranges_of
+from contracts.application_progress import Progress, offsets_of, ranges_of, unfinished
 from contracts.persisted_log import Repeats
 from contracts.routed_record import Route
 
@@ -44,6 +44,7 @@ class Reading:
         self._deduplication: str | None = progress.marks
         self._received = set(progress.received)
         self._done = set(offsets_of(progress.acked))
+        self._is_kept = unfinished(Progress(0, returned=progress.returned)) if progress.returned else None
         self._window: deque[tuple[int, Route]] = deque()
         """The messages read since the floor, without duplicates."""
 
@@ -62,15 +63,13 @@ class Reading:
         """How many complete messages the progress has to list."""
         return len(self._done)
 
-    def needs_publish(self, offset: int) -> bool:
-        """Whether a message is neither complete nor received."""
-        return offset >= self.floor and offset not in self._done and offset not in self._received
-
     def take(self, offset: int, route: Route) -> RecordKind:
         """Classify the next message. One before `position` is ignored."""
         if offset < self.position:
             return RecordKind.NOTHING
         self.position = offset + 1
+        if self._is_kept and not self._is_kept(offset, route.filter) and offset not in self._received:
+            return RecordKind.NOTHING
         if self._ahead.is_repeat(route.partition, route.offset, _NO_CLIENT, route.filter):
             self.repeated += 1
             return RecordKind.NOTHING

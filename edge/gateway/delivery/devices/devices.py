@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
 
 from contracts.persisted_record import Message
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.devices.acknowledgements import Acknowledgements
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.requeuing import Requeuing, restore
 from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.local import LocalSubscriptions
@@ -24,10 +24,16 @@ _CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client can still 
 
 
 class Devices(Feeds[Feed]):
-    """For each connection, call `open`, then `attach` just before CONNACK, and `detach` and `release` at its end."""
+    """For each connection, call `open`, then `attach` just before CONNACK, and `detach` at its end."""
 
-    def __init__(self, context: EdgeContext, local: LocalSubscriptions[Connection], streams: Streams) -> None:
-        super().__init__(context, local)
+    def __init__(
+        self,
+        context: EdgeContext,
+        local: LocalSubscriptions[Connection],
+        streams: Streams,
+        events: SessionEvents,
+    ) -> None:
+        super().__init__(context, local, events)
         self._streams = streams
         self._topic = context.config.topics.persisted
         self._limits = context.config.max_queued, context.config.max_queued_bytes
@@ -66,9 +72,9 @@ class Devices(Feeds[Feed]):
         sender = Sender(
             connection, self._topic, self._counters, partial(self._local.counting, connection), resumption
         )
-        requeuing = self._requeuing(connection, partial(self._requeued, connection, buffer))
+        requeuing = self._requeuing(connection, partial(self._declined, connection, buffer))
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
-        self._feeds[connection], self._members[connection] = feed, (feed, requeuing)
+        self._feeds[connection] = feed
         connection.feed, handle = feed, connection.handle
         if handle is not None and handle.session_present and buffer.position is not None:
             connection.send_first(feed.progress)
@@ -80,45 +86,16 @@ class Devices(Feeds[Feed]):
             waiting[1].cancel()
         if buffer := self._buffers.pop(connection, None):
             self._streams.detach(buffer)
-        feed = self._feeds.pop(connection, None)
+        feed = self._remove(connection)
+        if feed is not None and connection.handle is not None:
+            connection.handle.is_sent_partial = feed.is_sent_partial
         self._acknowledgements.when_settled(connection.client_id, settled)
-        sent = feed.unacknowledged() if feed else None
-        if sent is not None:
-            self._members[connection][1].sent = set(sent)
-        return sent
+        return feed.unacknowledged() if feed else None
 
-    def _requeued(self, connection: Connection, buffer: Buffer, message: Message, is_returned: bool) -> None:
-        if is_returned:
+    def _declined(self, connection: Connection, buffer: Buffer, messages: Sequence[Message]) -> None:
+        for message in messages:
             buffer.free(message.offset)
-            # With a callback it is written at once, which shortens the time in which a crash repeats the message.
-            self._acknowledgements.acked(connection, message.offset, lambda: None)
-        else:
-            restore(buffer.unsent, message)
         self.pump(connection)
-
-    async def _scan(self, connection: Connection, feed: Feed, requeuing: Requeuing) -> None:
-        """Load the backlog again: that waits for every transaction in which a dispatcher has chosen this member."""
-        changed = asyncio.Event()
-        self._settle(connection, feed, changed.set)
-        await changed.wait()
-        buffer = Buffer(connection.client_id, next(self._attachments), *self._limits, 1)
-        self._streams.attach(buffer, changed.set)
-        try:
-            while buffer.unsent or not buffer.has_whole_backlog:
-                await changed.wait()
-                changed.clear()
-                messages = list(buffer.unsent)
-                buffer.unsent.clear()
-                await requeuing.requeue(messages)
-                for message in messages:
-                    buffer.free(message.offset)
-                self._streams.replenish(buffer)
-        finally:
-            self._streams.detach(buffer)
-
-    def _settle(self, connection: Connection, feed: Feed, done: Callable[[], None]) -> None:
-        del feed
-        self._acknowledgements.when_settled(connection.client_id, done)
 
     def _changed(self, connection: Connection) -> None:
         if feed := self._feeds.get(connection):

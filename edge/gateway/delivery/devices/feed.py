@@ -40,6 +40,11 @@ class Feed:
         if requeuing is not None:
             requeuing.sent, requeuing.uncertain_end = self._sent_before, math.inf if sent is None else 0
 
+    @property
+    def is_sent_partial(self) -> bool:
+        """Whether a lost node may have sent messages that this feed has not reached."""
+        return self._is_sent_unknown and self.progress() is not None
+
     def pump(self) -> None:
         """Send as much as the window allows, PUBRELs first."""
         sender, backlog, unsent = self._sender, self._buffer.backlog, self._buffer.unsent

@@ -1,0 +1,125 @@
+"""Reads a member's queue in portions, each for one transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from contextlib import closing, suppress
+
+from contracts.application_progress import offsets_of, unfinished
+from contracts.link.application_shares import parse_group
+from contracts.persisted_record import Message, decode, encode_key
+from contracts.session_event import APPLICATION
+from contracts.shared_record import is_group
+from coordinator.context import CoordinatorContext
+from coordinator.forwarding.backlogs import Backlogs
+from coordinator.sessions.releases import is_below_qos_2
+from coordinator.sessions.returns.state import Portion, Read
+from kafkaio import KafkaException
+from kafkaio.batches import offset_of
+from kafkaio.offsets import Offsets
+from kafkaio.ranges import RangeReader
+from kafkaio.records import record_headers
+from kafkaio.topic_cache import MISSING
+from sluicemq.formats.errors import RecordError, TopicError
+from sluicemq.kafka.errors import KafkaNotReadyError
+
+PORTION, PORTION_BYTES = 2_000, 4 << 20
+"""The most messages that one read looks at. CONNECTs wait for their transaction."""
+
+
+class QueueReader:
+    """Blocks; any thread may call it."""
+
+    def __init__(
+        self, context: CoordinatorContext, backlogs: Backlogs | None, is_cancelled: Callable[[], bool]
+    ) -> None:
+        """`backlogs` is None without a session store."""
+        self._topics, self._cache, self._backlogs = context.topics, context.topic_cache, backlogs
+        # Past open transactions, in which a dispatcher may have chosen the member.
+        self._offsets = Offsets(context.kafka, committed=False, is_cancelled=is_cancelled)
+        self._ranges = RangeReader(context.kafka, is_cancelled=is_cancelled)
+
+    def read(self, read: Read) -> Portion:
+        """The next portion.
+
+        Raises:
+            KafkaException, KafkaNotReadyError, StoreUnavailableError: The queue cannot be read, or a group's Kafka
+                topic is unavailable, which would hold up the owner's transaction (I11).
+        """
+        if read.wanted.client_type != APPLICATION:
+            portion = _portion(read, self._of_device(read))
+            if portion.returned and not self._exists(self._topics.shares):
+                raise KafkaNotReadyError(f"The Kafka topic {self._topics.shares} is missing")
+            return portion
+        portion = _portion(read, self._of_application(read))
+        groups = set(filter(self._has_topic, {one.filter for one in portion.returned}))
+        returned = [one for one in portion.returned if one.filter in groups]
+        portion.returned, portion.without_topic = returned, len(portion.returned) - len(returned)
+        return portion
+
+    def _of_device(self, read: Read) -> Generator[Message, None, None]:
+        if self._backlogs is None:
+            return
+        progress, end = read.wanted.progress, read.wanted.end
+        queued = {one.offset: one for one in self._backlogs.read(read.client_id) if is_group(one.filter)}
+        offsets = list(queued)
+        if end is not None:  # a connected client also gets what the store's limit has dropped
+            offsets = list(offsets_of((progress.floor, *progress.acked, end)))
+            queued |= self._backlogs.logged(read.client_id, set(offsets) - queued.keys())
+        yield from (queued[at] for at in offsets if at >= progress.floor and at in queued)
+
+    def _of_application(self, read: Read) -> Generator[Message, None, None]:
+        topic, key, wanted = self._topics.application(read.client_id), encode_key(read.client_id), read.wanted
+        if not self._exists(topic):
+            return
+        end = self._offsets.end(topic, 0)
+        end = end if wanted.end is None else min(end, wanted.end)
+        with closing(self._ranges.records(topic, 0, wanted.progress.floor, end)) as records:
+            for record in records:
+                with suppress(RecordError):  # such as the router's markers
+                    found = decode(offset_of(record), key, record.value(), record_headers(record))
+                    if isinstance(found, Message):
+                        yield found
+
+    def _has_topic(self, group: str) -> bool:
+        try:
+            return self._exists(self._topics.application_share(parse_group(group).filter))
+        except TopicError:
+            return False
+
+    def _exists(self, topic: str) -> bool:
+        """False only if both the listing and a new lookup lack the topic. Raises if it is unavailable."""
+        problem = self._cache.problem(topic)
+        if problem is not None and problem.code() != MISSING.code():
+            raise KafkaNotReadyError(f"The Kafka topic {topic} is unavailable: {problem.str()}")
+        try:
+            self._offsets.partition_count(topic)
+        except KafkaException as error:
+            if problem is None or error.args[0].code() != MISSING.code():
+                raise
+            return False
+        return True
+
+
+def _portion(read: Read, queue: Generator[Message, None, None]) -> Portion:
+    wanted, portion, size = read.wanted, Portion(), 0
+    is_unfinished, sent = unfinished(wanted.progress), set(wanted.sent)
+    with closing(queue):
+        for count, message in enumerate(queue):
+            if count == PORTION or size > PORTION_BYTES:
+                portion.is_last = False
+                break
+            offset, group = message.offset, message.filter
+            portion.end = offset + 1
+            if not is_group(group) or group in read.kept_groups or not is_unfinished(offset, group):
+                continue
+            size += len(message.value) + sum(len(value or b"") for _, value in message.headers)
+            if offset in sent and read.session is not None:
+                portion.sent.append(message)  # its next connection resends it [MQTT-4.4.0-1]
+            elif (offset in sent or wanted.is_sent_unknown) and not is_below_qos_2(
+                message, wanted.below_qos_2
+            ):
+                portion.sent.append(message)  # [MQTT-4.8.2-4], [MQTT-4.8.2-5]
+            else:
+                portion.returned.append(message)
+    return portion

@@ -1,0 +1,285 @@
+"""What the sessions of one partition have to return to share groups. No I/O.
+
+A `PendingReturn` is stored for the messages that a connection has declined, and for an ended APPLICATION's queue. An
+offline member needs none: its session says what was sent. A read counts only if what it was based on is unchanged.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from contracts.application_progress import Progress, only, unfinished, with_completed, with_returned
+from contracts.persisted_record import Message
+from contracts.session_event import APPLICATION, QueuedLate, SharesDeclined, Subscription
+from contracts.session_record import (
+    CONNECTED,
+    OFFLINE,
+    PendingReturn,
+    SessionRecord,
+    progress_key,
+    return_key,
+)
+from contracts.shared_record import is_group
+from coordinator.sessions.effects import Effect, Recover, Return, Store
+
+_MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
+
+HasTaker = Callable[[str, str], bool]
+"""Given a member and its group, whether another member can take its messages."""
+
+
+@dataclass(frozen=True, slots=True)
+class Read:
+    """A request for the next portion of a client's queue."""
+
+    client_id: str
+    wanted: PendingReturn
+    name: str | None = None
+    """That of the stored `wanted`; None for the queue of an offline session."""
+    session: SessionRecord | None = None
+    progress: Progress | None = None
+    """The offline session that it is based on."""
+    kept_groups: frozenset[str] = frozenset()
+    """Nobody else can take their messages now, so they stay in order where they are."""
+
+
+@dataclass(slots=True)
+class Portion:
+    """The share groups' messages that a `Read` has found."""
+
+    end: int = 0
+    """It covers the queue before this offset."""
+    is_last: bool = True
+    returned: list[Message] = field(default_factory=list)
+    sent: list[Message] = field(default_factory=list)
+    """Those that must not go to another member."""
+    without_topic: int = 0
+    """How many belong to a group of APPLICATIONs whose Kafka topic was removed."""
+
+
+class ShareReturns:
+    """A part of `Ownership`, whose tables it shares. A client has one read at a time."""
+
+    def __init__(
+        self,
+        sessions: Mapping[str, SessionRecord],
+        subscriptions: Mapping[str, Mapping[str, Subscription]],
+        progress: dict[str, Progress],
+        store: Callable[[str, SessionRecord], Store],
+    ) -> None:
+        self._sessions, self._subscriptions, self._progress = sessions, subscriptions, progress
+        self._store_session = store
+        self._pending: dict[str, dict[str, PendingReturn]] = {}
+        self._due: OrderedDict[str, Read | None] = OrderedDict()
+        """The clients to look at, each with the read that would continue its last one."""
+        self._reading: set[str] = set()
+        self._alone: dict[str, frozenset[str]] = {}
+        """Offline members, with the groups in which they wait for another."""
+        self._groups_version: int | None = None
+
+    def __contains__(self, client_id: object) -> bool:
+        return client_id in self._pending
+
+    def put(self, client_id: str, name: str, pending: PendingReturn | None) -> Store:
+        """Add, replace or delete a stored entry."""
+        entries = self._pending.setdefault(client_id, {})
+        if pending is None:
+            entries.pop(name, None)
+        else:
+            entries[name] = pending
+        if not entries:
+            del self._pending[client_id]
+        self._due.setdefault(client_id)
+        return Store(return_key(client_id, name), pending)
+
+    def changed(self, client_id: str) -> None:
+        """A session has changed, and may have something to return."""
+        self._alone.pop(client_id, None)
+        if client_id in self._pending or self._is_unread(client_id):
+            self._due.setdefault(client_id)
+
+    def may_have_messages(self, client_id: str) -> bool:
+        """Whether a session is, or has been, in a share group."""
+        filters = self._subscriptions.get(client_id, ())
+        return self._sessions[client_id].has_left_group or any(map(is_group, filters))
+
+    # events
+
+    def replaced(self, client_id: str, before: Subscription | None) -> Iterator[Effect]:
+        """One of a session's subscriptions may have been replaced or removed."""
+        if before is None or not is_group(before.filter):
+            return
+        now = self._subscriptions[client_id].get(before.filter)
+        if before.qos == 2 and (now is None or now.qos < 2):
+            yield self._store_session(client_id, replace(self._sessions[client_id], has_lowered_qos=True))
+        if now is None:
+            yield self._left_group(client_id)
+
+    def declined(self, client_id: str, event: SharesDeclined) -> Iterator[Effect]:
+        """The session's latest connection will never send these messages."""
+        session, offsets = self._sessions[client_id], sorted(set(event.offsets))
+        progress = self._progress.get(client_id)
+        if progress is not None:
+            # Also from a lost node, whose next report lists them as complete.
+            is_unfinished = unfinished(progress)
+            offsets = [offset for offset in offsets if is_unfinished(offset, "")]
+            yield self._store_progress(client_id, with_completed(progress, offsets))
+        if offsets and (progress is not None or session.state == CONNECTED):
+            wanted = replace(only(offsets), returned=progress.returned if progress else ())
+            pending = PendingReturn(session.connection, session.client_type, wanted, offsets[-1] + 1)
+            yield self.put(client_id, f"{session.connection}:{offsets[0]}", pending)
+            if not session.has_left_group:
+                yield self._left_group(client_id)
+
+    def queued_late(self, client_id: str, event: QueuedLate) -> Iterator[Effect]:
+        """A dispatcher's messages may have arrived after the last read of a DEVICE's queue."""
+        session = self._sessions.get(client_id)
+        has_queue = session is not None and session.is_persistent and session.client_type != APPLICATION
+        if has_queue:
+            yield self._left_group(client_id)
+        yield Recover(client_id, event.offsets, has_queue)
+
+    def application_ended(self, client_id: str, sent: tuple[int, ...] | None) -> Iterator[Effect]:
+        """Call it before the session's state is deleted. Its Kafka topic stays until the entry is done."""
+        progress, connection = self._progress.get(client_id), self._sessions[client_id].connection
+        if progress is not None and self.may_have_messages(client_id):
+            below_2 = self._below_qos_2(client_id)
+            pending = PendingReturn(
+                connection, APPLICATION, progress, None, sent or (), sent is None, below_2
+            )
+            yield self.put(client_id, connection, pending)
+
+    def application_began(self, client_id: str, start: int) -> Iterator[Effect]:
+        """A new session reads the topic from this offset, so that of an earlier one ends there."""
+        for name, pending in list(self._pending.get(client_id, {}).items()):
+            if pending.end is None:
+                yield self.put(client_id, name, replace(pending, end=start))
+
+    # reads
+
+    def check_alone(self, has_taker: HasTaker, version: int) -> None:
+        """Look again at the offline members that were alone, unless that was done for this version of the groups."""
+        if version != self._groups_version:
+            self._groups_version = version
+            for client_id, groups in list(self._alone.items()):
+                if any(has_taker(client_id, group) for group in groups):
+                    self.changed(client_id)
+
+    def next_read(self, has_taker: HasTaker) -> Read | None:
+        """What to read next. Pass its result to `take`."""
+        while self._due:
+            client_id, read = self._due.popitem(last=False)
+            if client_id in self._reading:
+                continue  # `take` looks again
+            if read is None or not self._is_current(read):
+                read = self._first_read(client_id, has_taker)
+            if read is not None:
+                self._reading.add(client_id)
+                return read
+        return None
+
+    def take(self, read: Read, portion: Portion | None) -> list[Effect]:
+        """The effects of a read; `portion` is None if it failed."""
+        self._reading.discard(read.client_id)
+        if portion is None or not self._is_current(read):
+            self._due[read.client_id] = read
+            return []
+        if read.name is None:
+            return list(self._take_offline(read, portion))
+        return list(self._take_stored(read, read.name, portion))
+
+    def _first_read(self, client_id: str, has_taker: HasTaker) -> Read | None:
+        if client_id in self._pending:
+            reads = (Read(client_id, pending, name) for name, pending in self._pending[client_id].items())
+            return next(filter(self._is_current, reads), None)
+        if not self._is_unread(client_id):
+            return None
+        session, progress = self._sessions[client_id], self._progress.get(client_id)
+        if session.client_type == APPLICATION and progress is None:
+            return None
+        groups = self._groups(client_id)
+        kept = frozenset(one.filter for one in groups if not has_taker(client_id, one.filter))
+        if len(kept) == len(groups) and not session.has_left_group:
+            self._wait(client_id, kept)
+            return None
+        wanted = PendingReturn(
+            session.connection,
+            session.client_type,
+            progress or Progress(0),
+            None,
+            session.sent,
+            session.is_sent_unknown,
+            self._below_qos_2(client_id),
+        )
+        return Read(client_id, wanted, None, session, progress, kept)
+
+    def _is_current(self, read: Read) -> bool:
+        session, progress = self._sessions.get(read.client_id), self._progress.get(read.client_id)
+        if read.name is None:
+            return session is read.session and progress is read.progress
+        is_beginning = (
+            session is not None
+            and (session.state, session.client_type, session.is_persistent) == (CONNECTED, APPLICATION, True)
+            and read.wanted.end is None  # the topic may have the new session's messages already
+        )
+        return not is_beginning and self._pending.get(read.client_id, {}).get(read.name) is read.wanted
+
+    def _take_stored(self, read: Read, name: str, portion: Portion) -> Iterator[Effect]:
+        client_id, wanted, session = read.client_id, read.wanted, self._sessions.get(read.client_id)
+        if wanted.client_type != APPLICATION and (session is None or session.connection != wanted.connection):
+            yield self.put(
+                client_id, name, None
+            )  # they were still queued for the next connection, or the end
+            return
+        yield Return(
+            client_id, wanted.client_type, portion.returned, len(portion.sent), portion.without_topic
+        )
+        yield self.put(client_id, name, None if portion.is_last else _rest(wanted, portion))
+
+    def _take_offline(self, read: Read, portion: Portion) -> Iterator[Effect]:
+        client_id, progress = read.client_id, read.progress
+        if portion.returned:
+            if progress is not None:
+                covered = range(read.wanted.progress.floor, portion.end)
+                progress = with_returned(progress, covered, portion.returned, portion.sent)
+                if len(progress.returned) > _MOST_SPANS:
+                    return
+                yield self._store_progress(client_id, progress)
+            yield Return(client_id, read.wanted.client_type, portion.returned)
+        if not portion.is_last:
+            self._due[client_id] = replace(read, wanted=_rest(read.wanted, portion), progress=progress)
+        elif read.kept_groups:
+            self._wait(client_id, read.kept_groups)
+        else:
+            yield self._store_session(client_id, replace(self._sessions[client_id], has_returned=True))
+
+    def _left_group(self, client_id: str) -> Store:
+        session = replace(self._sessions[client_id], has_left_group=True, has_returned=False)
+        return self._store_session(client_id, session)
+
+    def _is_unread(self, client_id: str) -> bool:
+        session = self._sessions.get(client_id)
+        if session is None or session.state != OFFLINE or session.has_returned:
+            return False
+        return self.may_have_messages(client_id)
+
+    def _wait(self, client_id: str, groups: frozenset[str]) -> None:
+        self._alone[client_id], self._groups_version = groups, None
+
+    def _groups(self, client_id: str) -> list[Subscription]:
+        return [one for one in self._subscriptions.get(client_id, {}).values() if is_group(one.filter)]
+
+    def _below_qos_2(self, client_id: str) -> tuple[str, ...]:
+        if self._sessions[client_id].has_lowered_qos:
+            return ()
+        return tuple(one.filter for one in self._groups(client_id) if one.qos < 2)
+
+    def _store_progress(self, client_id: str, progress: Progress) -> Store:
+        self._progress[client_id] = progress
+        return Store(progress_key(client_id), progress)
+
+
+def _rest(wanted: PendingReturn, portion: Portion) -> PendingReturn:
+    return replace(wanted, progress=replace(wanted.progress, floor=portion.end))
