@@ -52,8 +52,8 @@ class Releases:
             elif isinstance(effect, Recover) and effect.offsets:
                 records = backlogs.since(effect.client_id, min(effect.offsets))
                 has_queue = effect.has_queue and effect.client_id not in cleared
-                stranded = _stranded(set(effect.offsets), records, has_queue=has_queue)
-                returns.append(Return(effect.client_id, DEVICE, unseen(stranded)))
+                late = stranded(set(effect.offsets), records, has_queue=has_queue)
+                returns.append(Return(effect.client_id, DEVICE, unseen(late)))
         return returns
 
 
@@ -74,7 +74,7 @@ def is_below_qos_2(message: Message, groups_below_2: Container[str]) -> bool:
         return False
 
 
-def _stranded(
+def stranded(
     offsets: Container[int], records: Iterable[Message | Event], *, has_queue: bool
 ) -> list[Message]:
     """The messages at these offsets that are neither complete nor in the queue of a session."""

@@ -66,9 +66,9 @@ async def test_no_job_stays_with_workers_that_leave_under_load(gw1, gw2, topic, 
         await publishing
         count = next(numbers)
         async with asyncio.timeout(60):
-            while len(set(done)) < count:  # a job that is sent as its worker leaves can be repeated
+            while len(done) < count:
                 done += await stayer.take(1)
-    assert sorted(map(int, set(done))) == list(range(count))
+    assert sorted(map(int, done)) == list(range(count))
 
 
 @pytest.mark.parametrize("how", ["unsubscribe", "disconnect"])
@@ -94,4 +94,38 @@ async def test_a_backlog_goes_to_the_next_member_of_that_group_only(gw1, gw2, to
         assert await bystander.take(1) == [str(count)]
     async with device(gw2, name, V5) as leaver:
         assert await leaver.next() == Publish(topic, b"0", 1, dup=True, packet_id=begun.packet_id)
+        assert await leaver.raw.until_pong() == b""
+
+
+@pytest.mark.parametrize("how", ["disconnect", "alone", "clean start"])
+async def test_unsent_qos_2_goes_to_another_member(gw1, gw2, topic, unique, kind, how):
+    group, name, count = f"$share/workers/{topic}", unique(kind), 40
+    async with (
+        device(gw1, name, V5, receive_maximum=1) as leaver,
+        device(gw2, unique(kind), V5) as successor,
+        raw_connection(gw2, 4) as publisher,
+    ):
+        await leaver.subscribe(group)
+        for number in range(count):
+            publisher.send(Publish(topic, b"%d" % number, 2, packet_id=number + 1))
+        for _ in range(count):
+            assert (await publisher.packet())[0] == 0x50
+        begun = await leaver.next()
+        if how == "alone":
+            await leaver.leave()
+        successor.raw.send(Subscribe(1, (Subscription(group, 2),)))
+        early = []
+        while isinstance(packet := await successor.next(), Publish):  # jobs may precede the SUBACK
+            early.append(packet.payload)
+        if how == "disconnect":
+            await leaver.leave()
+        elif how == "clean start":
+            async with device(gw2, name, V5, clean_start=True) as again:
+                await again.leave()
+        async with asyncio.timeout(60):
+            jobs = early + await successor.take(count - 1 - len(early))
+        assert sorted(map(int, jobs)) == list(range(1, count))
+    async with device(gw2, name, V5) as leaver:
+        if how != "clean start":
+            assert await leaver.next() == Publish(topic, b"0", 2, dup=True, packet_id=begun.packet_id)
         assert await leaver.raw.until_pong() == b""

@@ -125,11 +125,12 @@ class ShareReturns:
             # Also from a lost node, whose next report lists them as complete.
             is_unfinished = unfinished(progress)
             offsets = [offset for offset in offsets if is_unfinished(offset, "")]
-            yield self._store_progress(client_id, with_completed(progress, offsets))
         if offsets and (progress is not None or session.state == CONNECTED):
             wanted = replace(only(offsets), returned=progress.returned if progress else ())
             pending = PendingReturn(session.connection, session.client_type, wanted, offsets[-1] + 1)
             yield self.put(client_id, f"{session.connection}:{offsets[0]}", pending)
+            if progress is not None:  # second, so that a backup finds them in one of the two
+                yield self._store_progress(client_id, with_completed(progress, offsets))
             if not session.has_left_group:
                 yield self._left_group(client_id)
 

@@ -282,6 +282,7 @@ def test_subscriptions_and_exchanges_come_with_the_grant() -> None:
             (Subscription("x", 1), Subscription("z", 1)),
             (InboundExchange(1, "begun", 2, 3), InboundExchange(2, "confirmed", 2, 3)),
             moved=True,
+            may_decline=True,
         ),
     )
 

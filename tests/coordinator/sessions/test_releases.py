@@ -27,7 +27,7 @@ def queued(offset: int, qos: int, filter: str = GROUP) -> Message:
         (2, 2, (5,), False),
         (2, 2, None, False),
         (1, 1, None, True),
-        (1, 0, (), False),
+        (1, 0, (), True),
     ],
 )
 def test_only_redeliverable_messages_are_released(
@@ -38,7 +38,7 @@ def test_only_redeliverable_messages_are_released(
     assert bool(list(returned_of(release, [queued(5, published)]))) is is_returned
 
 
-def test_only_messages_of_the_members_groups_are_released() -> None:
+def test_messages_of_present_and_former_groups_are_released() -> None:
     release = Release("c", (Subscription(GROUP, 1),), ())
     messages = [queued(1, 1, "t"), queued(2, 1), queued(3, 1, "$share/other/t")]
-    assert [message.offset for message in returned_of(release, messages)] == [2]
+    assert [message.offset for message in returned_of(release, messages)] == [2, 3]

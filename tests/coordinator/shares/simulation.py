@@ -62,11 +62,14 @@ class Producer:
         world, records, self._queue = self._world, self._queue, []
         cut = world.random.randint(0, len(records))
         world.write(records[:cut])
-        world.stall()
+        world.late.append(rest := records[cut:])
+        world.stall(0.5)
         if world.fails():
-            world.late.append(records[cut : world.random.randint(cut, len(records))])
+            del rest[world.random.randint(0, len(rest)) :]
             return 1
-        world.write(records[cut:])
+        world.write(rest)
+        rest.clear()
+        world.late = list(filter(None, world.late))
         world.stall()
         return 0
 
@@ -169,15 +172,16 @@ class World:
     def fails(self, chance=0.04):
         return self.has_faults and self.random.random() < chance
 
-    def stall(self):
-        if self.steps and self._stalls < 2 and self.random.random() < 0.2:
+    def stall(self, chance=0.1):
+        if self.steps and self._stalls < 2 and self.random.random() < chance:
             self._stalls += 1
             self.run(self.random.randrange(15))
             self._stalls -= 1
 
     def arrive_late(self):
         if self.late:
-            self.write(self.late.pop(0))
+            self.write(records := self.late.pop(0))
+            records.clear()
 
     def write(self, records):
         for topic, value, key, headers, on_delivery in records:
@@ -220,6 +224,8 @@ class World:
 
     def read(self, key):
         queued = self.queue(key)
+        if self.random.random() < 0.5:
+            self.arrive_late()
         self.stall()
         return queued
 

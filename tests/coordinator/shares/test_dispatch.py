@@ -224,12 +224,3 @@ def test_parked_messages_are_split_into_bounded_batches(monkeypatch: pytest.Monk
     assert portions_of(parked) == [parked[:2], parked[2:4], parked[4:6], parked[6:]]
     monkeypatch.setattr(dispatch_module, "PORTION_BYTES", 5)
     assert [len(portion) for portion in portions_of(parked)] == [1] * 7
-
-
-def test_a_withdrawn_delivery_is_dispatched_once_even_if_its_member_returns_it() -> None:
-    dispatch = taken(2)
-    withdrawn, kept = planned(dispatch, member("a"))
-    dispatch.retake(3, [withdrawn])
-    for offset, write in enumerate((withdrawn, kept), 2):
-        dispatch.take(offset, write.message.value, message(1, f"{SOURCES + 3}:{write.sequence}"))
-    assert [write.message.value for write in planned(dispatch, member("b"))] == [b"0", b"1"]

@@ -1,6 +1,7 @@
 """Persistent members leave and return in seeded orders, with real owners and dispatchers that stall, fail and move."""
 
 from collections import Counter, deque
+from concurrent.futures import Future
 from itertools import count
 from types import SimpleNamespace
 
@@ -37,7 +38,7 @@ from coordinator.shares.applications.dispatch import GroupPartition
 from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
-from tests.coordinator.shares.simulation import TOPICS, Group, Inline, World
+from tests.coordinator.shares.simulation import TOPICS, Group, World
 
 GROUP = "$share/g/t"
 SHARE = Subscription(GROUP, 2)
@@ -153,16 +154,22 @@ class Members(World):
     def __init__(self, seed, kind, has_faults):
         super().__init__(seed, has_faults)
         self.kind, self.numbers, self.connections, self.lost = kind, count(), {}, []
+        self.reads, self.qos_weights = deque(), [1, self.random.choice([0, 0.1, 1])]
         self.sent, self.acknowledged = set(), Counter()
         self.context.partitions, self.context.topic_cache = Counter(), SimpleNamespace(problem=lambda _: None)
         vars(self.context.config).update(app_removal_delay=3_600, sessions_limit=0, applications_limit=0)
         self.owners = Group(self, TOPICS.session_requests, self._new_owner)
         self._shared = GroupPartition(0, source_of("topic", "g", 0), group=GROUP)
         self.topic = TOPICS.shares if kind == DEVICE else TOPICS.application_share("t")
-        steps = self.steps if kind == DEVICE else {self.dispatch_to_applications: 5}
+        steps = (
+            self.steps | {self.dispatchers.move: 0.5}
+            if kind == DEVICE
+            else {self.dispatch_to_applications: 5}
+        )
         self.settle("stays")
         self.has_faults = has_faults
-        self.steps = steps | {self.publish: 4, self.act: 20, self.owners.step: 12, self.owners.move: 1}
+        self.steps = steps | {self.publish: 4, self.act: 20, self.owners.step: 12, self.owners.move: 0.5}
+        self.steps[self.finish_read] = 3
 
     def event(self, client_id, event):
         self.write([(TOPICS.session_requests, session_event.encode(event), client_id.encode(), [], None)])
@@ -177,8 +184,17 @@ class Members(World):
     def partition_count(self, _topic):
         return 1
 
+    def submit(self, read, wanted):
+        """As an owner's threads: the result of a read takes some steps."""
+        self.reads.append((outcome := Future(), read(wanted)))
+        return outcome
+
+    def finish_read(self):
+        if self.reads:
+            Future.set_result(*self.reads.popleft())
+
     def publish(self):
-        qos = self.random.choice([1, 1, 2])
+        [qos] = self.random.choices([1, 2], self.qos_weights)
         for _ in range(self.random.randrange(6)):
             self.route(GROUP, qos, topic=self.topic)
 
@@ -202,6 +218,8 @@ class Members(World):
             self.random.choice(actions)()
             if name == "lost" and one.is_open and self.fails(0.3):
                 one.lose()
+        if self.random.random() < 0.5:
+            self.owners.assigned.step()
 
     def settle(self, *online):
         """Without further faults, these members work until nothing moves, and the others are offline."""
@@ -215,10 +233,10 @@ class Members(World):
                     one.acknowledge() if one.is_member else one.toggle()
                     one.flush()
             self.arrive_late()
+            self.finish_read()
             self.owners.assigned.step()
             self.dispatchers.assigned.step() if self.kind == DEVICE else self.dispatch_to_applications()
-            is_reading = self.owners.assigned.role._returns.is_busy
-            idle = 0 if is_reading or sum(map(len, self.logs.values())) > before else idle + 1
+            idle = 0 if self.reads or sum(map(len, self.logs.values())) > before else idle + 1
             assert self.now < 2_000, "messages go round in circles"
 
     def _connected(self, name, clean_start=False):
@@ -250,7 +268,7 @@ class Members(World):
         reader = QueueReader(self.context, backlogs, bool)
         ranges._offsets = ranges._ranges = reader._offsets = reader._ranges = self
         returns = ReturnScheduler(reader, self.view().groups, lambda: self.now)
-        returns._threads = Inline()
+        returns._threads = self
         writer = transactions.Transactions(self.context, None, Releases(backlogs))
         writer._plain = SimpleNamespace(write=self._write_subscriptions)
         liveness = SimpleNamespace(take_lost=list, watch=len, look_soon=list)
