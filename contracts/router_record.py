@@ -1,4 +1,4 @@
-"""The records of `tbmq.sys.router`. Each kind has its own partition and one key, so no reader needs the history."""
+"""The records of `tbmq.sys.router`. Only the last record of each key and partition counts."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 CLAIMS, POSITIONS, HEARTBEATS = PARTITIONS = range(3)
 """A claim has an empty value; its offset + 1 is the number of a new generation. The others are JSON (`typed_json`)."""
 KEY = b"router"
+REMOVALS = CLAIMS
+"""The partition of each `Removal`. Routers of earlier releases never read it."""
 
 STANDBY, STARTING, ROUTING, YIELDING = "standby", "starting", "routing", "yielding"
 """A router can take over; has the active role and is catching up; has caught up; is stopping, failing or stuck."""
@@ -29,6 +31,14 @@ class PositionRecord:
     """Kafka's id of the `tbmq.msg.all` that the offsets refer to."""
     quarantine: tuple[str, ...] = ()
     """Missing topics on which a query has failed."""
+
+
+@dataclass(frozen=True)
+class Removal:
+    """Announces that the target topic in its key will be deleted. A write to a deleted topic blocks the router."""
+
+    until_ms: int
+    """The router pauses the topic until then. If it still exists afterwards, it gets its backlog."""
 
 
 @dataclass(frozen=True)

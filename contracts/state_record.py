@@ -192,7 +192,7 @@ class RouterState:
     quarantine: tuple[str, ...] = ()
     """Kafka topics that are skipped because they are missing."""
     missing: tuple[str, ...] = ()
-    """The quarantined topics, plus missing application topics that the router polls for."""
+    """The quarantined topics, plus the other missing targets that the router polls for."""
     shapes: int = 0
     """Distinct shapes of filters in the plan."""
     routed: tuple[int, ...] = ()
@@ -205,6 +205,8 @@ class RouterState:
     is_active: bool = True
     """Whether it has the active role, or had it when it stopped."""
     takeovers: int = 0
+    paused_downlinks: tuple[str, ...] | None = None
+    """Those that are unavailable or about to be removed; None from a release that ignores removals."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -233,7 +233,7 @@ def prepare_query(
         shapes=sorted(plan.shapes, key=lambda shape: shape.text),
         topics=settings.topics,
         generation=generation.number,
-        quarantine=plan.quarantine.union(generation.paused),
+        quarantine=plan.skipped,
         exact_guard=plan.exact_guard,
         hooks=hooks,
         backlog=ReroutedRange(generation.resumed, generation.offsets or {}) if generation.resumed else None,

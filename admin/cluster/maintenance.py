@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 from admin.clients.errors import ConflictError, NotFoundError, RejectedError
 from admin.clients.writing import Writer
+from admin.cluster.downlinks import paused_downlink
 from admin.cluster.states import ALIVE, StateView
 from admin.cluster.uplinks import unforwarded_records
 from admin.formatting import counted
@@ -14,7 +17,7 @@ from contracts.drain_record import DrainWanted
 from contracts.kafka_topics import KafkaTopics
 from contracts.state_record import COORDINATOR, gateway_key
 from kafkaio import Kafka
-from kafkaio.edge_records import read_edges
+from kafkaio.edge_records import StoredEdge, read_edges
 from sluicemq.formats.errors import ContractError
 
 
@@ -52,6 +55,26 @@ def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -
         names = {topic.name for topic in topics.of_edge(node)}
     except ContractError as error:
         raise RejectedError(str(error)) from None
+    is_listed = _check_stopped(view, node)
+    writer = Writer(kafka)
+    with admin_errors(), topic_administration(kafka) as administration:
+        existing = set(administration.admin.names(f"{topics.prefix}."))
+        if not is_listed and not names & existing:
+            raise NotFoundError(f"there is no node {node!r}")
+        _forwarded_edge(kafka, topics, node, existing)
+        has_routes = {topics.router, topics.downlink(node)} <= existing
+        with paused_downlink(writer, topics, view, node) if has_routes else nullcontext():
+            _check_stopped(view, node)  # again, because it may have started meanwhile
+            edge = _forwarded_edge(kafka, topics, node, existing)
+            deleted = administration.admin.delete(sorted(names & existing))
+        if edge is not None:
+            writer.write(topics.edges, node.encode(), None, partition=edge.partition)
+        writer.write(topics.states, gateway_key(node), None)
+    return deleted
+
+
+def _check_stopped(view: StateView, node: str) -> bool:
+    """Raise `ConflictError` if the node runs or has spooled messages; returns whether it has ever reported."""
     reports = [(state, seen) for state, seen in view.gateways() if state.node == node]
     for state, seen in reports:
         if seen.liveness == ALIVE:
@@ -61,24 +84,20 @@ def remove_node(kafka: Kafka, topics: KafkaTopics, view: StateView, node: str) -
                 f"{node} last had {counted(state.spool.records, 'acknowledged message')} in its spool: start it until"
                 " they are forwarded. If its disk is lost, forget the node in the console or the API first"
             )
-    writer = Writer(kafka)
-    with admin_errors(), topic_administration(kafka) as administration:
-        existing = set(administration.admin.names(f"{topics.prefix}."))
-        if not reports and not names & existing:
-            raise NotFoundError(f"there is no node {node!r}")
-        edge = read_edges(kafka, topics).get(node) if topics.edges in existing else None
-        if topics.uplink(node) in existing:
-            if waiting := unforwarded_records(kafka, topics, node, edge):
-                raise ConflictError(
-                    f"{topics.uplink(node)} has {counted(waiting, 'record')} with acknowledged messages that are not"
-                    " forwarded: run a coordinator or a combined gateway, and try again"
-                )
-            if edge is not None and edge.state.lease_ms:
-                raise ConflictError(
-                    f"the edge {node} still has its lease: try again when a coordinator has ended it"
-                )
-        deleted = administration.admin.delete(sorted(names & existing))
-        if edge is not None:
-            writer.write(topics.edges, node.encode(), None, partition=edge.partition)
-        writer.write(topics.states, gateway_key(node), None)
-    return deleted
+    return bool(reports)
+
+
+def _forwarded_edge(kafka: Kafka, topics: KafkaTopics, node: str, existing: set[str]) -> StoredEdge | None:
+    """The node's record if it is an edge. Raises `ConflictError` while its uplink is in use."""
+    edge = read_edges(kafka, topics).get(node) if topics.edges in existing else None
+    if topics.uplink(node) in existing:
+        if waiting := unforwarded_records(kafka, topics, node, edge):
+            raise ConflictError(
+                f"{topics.uplink(node)} has {counted(waiting, 'record')} with acknowledged messages that are not"
+                " forwarded: run a coordinator or a combined gateway, and try again"
+            )
+        if edge is not None and edge.state.lease_ms:
+            raise ConflictError(
+                f"the edge {node} still has its lease: try again when a coordinator has ended it"
+            )
+    return edge

@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from contracts.kafka_topics import KafkaTopics
+from contracts.wall_clock import epoch_ms
 from kafkaio import Kafka
 from routing.errors import CheckpointError, LogTruncatedError, RouteTableError
 from routing.failures import Failure
@@ -31,6 +32,8 @@ STALE_RECORDS = 10_000
 """New subscription records that justify a new table early. Publishes start to wait at about 17,000 matching routes."""
 BACKLOG_RECORDS = 1_000_000
 """A query that starts further behind needs a while to reach the markers at the log's end."""
+REMOVED_MS = 7 * 86_400_000
+"""How long messages in `tbmq.msg.all` can have in-band routes to a removed target: its default retention."""
 SMALL_TABLE_ROUTES = 50_000
 """The driver reads a table up to this size itself, which spares eight Python processes and their start. A larger one
 would slow down Spark's planner, and stay in the heap a second time."""
@@ -53,7 +56,7 @@ class QueryPlan:
     """Whether headers count when a record is measured."""
     generation: Generation = FIRST
     missing: frozenset[str] = frozenset()
-    """The quarantine, and missing topics of applications, whose routes the table leaves out."""
+    """The targets that do not exist: the quarantine, those of the table's routes, and recently removed ones."""
     producer_id: str = field(default_factory=_new_producer_id)
     """The sink's `client.id`. Spark shares one producer among queries with equal options and flushes all of it after
     each batch, so only a new id gets rid of records that cannot be delivered."""
@@ -79,8 +82,8 @@ class QueryPlan:
 
     @property
     def skipped(self) -> frozenset[str]:
-        """The topics that do not get all their records from this query."""
-        return self.missing.union(self.generation.paused)
+        """The topics that this query does not write to, even for in-band routes."""
+        return self.missing.union(self.quarantine, self.generation.paused)
 
 
 class Planner:
@@ -106,7 +109,7 @@ class Planner:
         self._source = RouteLog(kafka, topics.publishes)
         self._subscriptions = RouteLog(kafka, topics.subscriptions)
         self._surveyed_records = 0
-        self._absent_targets = frozenset[str]()
+        self._removals: dict[str, int] = {}
         self._quarantine = frozenset[str]()
         self._exact_guard = False
         self._refresh_at = 0.0
@@ -117,6 +120,7 @@ class Planner:
         self._subscriptions.ends()
         self._source.ends()
         self._router_log.create()
+        self._removals = self._router_log.removals()  # now, so that a takeover has little to read
         if not old_checkpoint or self._router_log.load() is not None:
             return
         if position := position_on_disk(Path(old_checkpoint), self._source.topic):
@@ -167,10 +171,11 @@ class Planner:
         return sum(self._source.ends().values()) - sum((self._last_saved(running).offsets or {}).values())
 
     def is_outdated(self, plan: QueryPlan) -> bool:
-        """Whether a target topic has become unavailable or has returned. Cheap enough to call in a loop."""
+        """Whether a target topic is to be paused or has returned. Cheap enough to call in a loop."""
         if time.monotonic() >= self._refresh_at:
             with contextlib.suppress(RouteTableError):
                 self.targets.refresh(plan.missing)
+                self._removals = self._router_log.removals()
             self._refresh_at = time.monotonic() + REFRESH_SECONDS
         has_returned = bool(plan.missing & self.targets.existing)
         return has_returned or self._to_pause(plan.generation) != set(plan.generation.paused)
@@ -189,7 +194,7 @@ class Planner:
         survey = self.survey()
         if survey is None or survey != plan.survey:
             return False
-        return survey.topics - self.targets.existing == self._absent_targets
+        return survey.topics - self.targets.existing == survey.topics & plan.missing
 
     def survey(self) -> Survey | None:
         """The current table, which also keeps its snapshot from expiring; None if Kafka does not answer."""
@@ -225,15 +230,15 @@ class Planner:
         survey = self._survey()
         self._metrics.surveyed(survey)
         self._surveyed_records = sum(survey.versions.values())
-        applications = {name for name in survey.topics if name.startswith(self._topics.application_prefix)}
-        suspects = self._quarantine | applications
-        self.targets.retain(previous.missing)
+        offsets = self._retained(reached.offsets or starts, starts, "any target")
+        self._removals = self._router_log.removals()
+        suspects = self._quarantine | survey.topics | self._removed_after(epoch_ms() - REMOVED_MS)
+        self.targets.watch(previous.missing, suspects, offsets)
         self.targets.refresh(suspects)
         existing = self.targets.existing
         self._quarantine -= existing
-        self._absent_targets = survey.topics - existing
+        self._metrics.missing.set(len((self._quarantine | survey.topics) - existing))
 
-        offsets = self._retained(reached.offsets or starts, starts, "any target")
         returned = {name: self.targets.last_missing_at(name) for name in previous.missing & existing}
         backlogs = {
             name: self._retained(position, starts, name)
@@ -241,7 +246,7 @@ class Planner:
             if name in existing
         }
         paused = {name: backlogs.pop(name, offsets) for name in self._to_pause(reached)}
-        if new := frozenset(paused).difference(reached.paused):
+        if new := self.targets.outages.difference(reached.paused):
             _log.error(
                 "Kafka topics are unavailable; their messages wait in %s: %s", self._source.topic, _names(new)
             )
@@ -266,7 +271,11 @@ class Planner:
         return replace(plan, producer_id=_new_producer_id(), block_seconds=block_seconds(self._kafka))
 
     def _to_pause(self, generation: Generation) -> frozenset[str]:
-        return self.targets.outages | self.targets.unavailable.intersection(generation.paused)
+        announced = self._removed_after(epoch_ms()) & self.targets.existing
+        return self.targets.outages | self.targets.unavailable.intersection(generation.paused) | announced
+
+    def _removed_after(self, at_ms: int) -> set[str]:
+        return {name for name, until_ms in self._removals.items() if until_ms > at_ms}
 
     def _last_saved(self, running: QueryPlan) -> Generation:
         return self._saved if self._saved.number == running.generation.number else running.generation
@@ -309,7 +318,6 @@ class Planner:
         generation = replace(plan.generation, number=self._router_log.claim())
         if self._may_store():
             self._router_log.store(Position(generation, plan.quarantine))
-        self._metrics.missing.set(len(plan.missing))
         self._metrics.quarantined.set(len(plan.quarantine) + len(generation.paused))
         checkpoint = self._scratch / f"generation-{generation.number}-{secrets.token_hex(4)}"
         return replace(plan, generation=generation, checkpoint=checkpoint)

@@ -1,9 +1,12 @@
-"""The router's position and its generation numbers, in `tbmq.sys.router`."""
+"""The router's position, its generation numbers and the announced removals of targets, in `tbmq.sys.router`."""
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from contracts import typed_json
 from contracts.kafka_topics import KafkaTopics
-from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS
+from contracts.router_record import CLAIMS, KEY, PARTITIONS, POSITIONS, REMOVALS, Removal
 from kafkaio import Kafka, KafkaException
 from kafkaio.driver_writer import Record, driver_writer
 from kafkaio.topics import TopicRejectedError, create_topics, partition_count
@@ -21,6 +24,8 @@ class RouterLog:
         self._kafka = kafka
         self._topics = topics
         self._log = RouteLog(kafka, topics.router)
+        self._removals: dict[str, int] = {}
+        self._removals_end = 0
 
     def create(self) -> None:
         """Create the topic if it is missing, as after an upgrade.
@@ -44,7 +49,22 @@ class RouterLog:
 
     def claim(self) -> int:
         """A generation number above all that any router has had."""
-        return self._append(CLAIMS, b"") + 1
+        offset = self._append(CLAIMS, b"")
+        if offset == self._removals_end:
+            self._removals_end += 1  # spares a read
+        return offset + 1
+
+    def removals(self) -> dict[str, int]:
+        """`Removal.until_ms` by target topic. Reads only what is new."""
+        start, end = self._log.bounds(REMOVALS)
+        if start <= self._removals_end <= end:  # unless the topic was recreated
+            start = self._removals_end
+        for record in self._log.records(REMOVALS, start, end) if start < end else ():
+            if (key := record.key()) and (value := record.value()):
+                with suppress(RecordError, UnicodeDecodeError):
+                    self._removals[key.decode()] = typed_json.load(Removal, value, "a removal").until_ms
+        self._removals_end = end
+        return self._removals
 
     def load(self) -> Position | None:
         """The position that was stored last, if any.

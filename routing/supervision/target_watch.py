@@ -65,9 +65,10 @@ class TargetWatch:
         """
         return self._missing_at[topic][0]
 
-    def retain(self, topics: Set[str]) -> None:
-        """Forget when any other topic was missing."""
-        self._missing_at = {name: ends for name, ends in self._missing_at.items() if name in topics}
+    def watch(self, missing: Set[str], others: Set[str], offsets: SourceOffsets) -> None:
+        """Keep what is known of the `missing` topics only. If `others` seem missing, that counts from `offsets`."""
+        known = {name: ends for name, ends in self._missing_at.items() if name in missing}
+        self._missing_at = {name: [offsets] for name in others} | known
 
     def _find_unavailable(self, replicas: Mapping[str, Replicas]) -> frozenset[str]:
         source = replicas.get(self._topics.publishes)

@@ -63,7 +63,7 @@ def test_golden_bytes() -> None:
         b'"version":"0.1","trigger":"realtime","rollover_seconds":60.0,"generation":3,'
         b'"generation_started_at_ms":1695000000000,"rollovers":2,"postponed_rollovers":1,"last_rollover_ms":1200,'
         b'"restarts":0,"last_failure":null,"quarantine":["tbmq.x"],"missing":["tbmq.x"],"shapes":4,"routed":[10,11],'
-        b'"failing":[],"router_id":"","has_stable_id":false,"is_active":true,"takeovers":0}'
+        b'"failing":[],"router_id":"","has_stable_id":false,"is_active":true,"takeovers":0,"paused_downlinks":null}'
     )
 
 

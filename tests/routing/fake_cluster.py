@@ -21,7 +21,7 @@ class FakeCluster:
         self.start, self.end, self.topic_id = 0, 1_000, "first"
         self.topics = {self.topic: HEALTHY, APP: HEALTHY}
         self.failing_surveys = 0
-        self.routes = 1
+        self.routes, self.targets, self.removed = 1, {APP}, {}
         self.position, self.claims = None, 0
         for name in (
             "planning.RouteLog",
@@ -38,7 +38,7 @@ class FakeCluster:
         if self.failing_surveys:
             self.failing_surveys -= 1
             raise RouteTableError("waiting for controller")
-        return Survey(frozenset(), frozenset({APP}), self.routes)
+        return Survey(frozenset(), frozenset(self.targets), self.routes)
 
     def starts(self):
         return {0: self.start}
@@ -69,6 +69,9 @@ class FakeCluster:
     def claim(self):
         self.claims += 1
         return self.claims
+
+    def removals(self):
+        return self.removed
 
     def load(self):
         return self.position

@@ -1,10 +1,16 @@
 """The router on Spark and Kafka when records or topics disappear."""
 
+from types import SimpleNamespace
+
 import pytest
 from confluent_kafka import TopicPartition
 
+from admin.cluster.maintenance import remove_node
+from contracts.publish_record import RouteHit
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
+from routing.supervision.status_reporter import describe
+from telemetry.health import Health
 from tests.routing.running import running_router
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
@@ -56,6 +62,30 @@ def test_a_deleted_topic_does_not_block_later_batches(spark, broker, tmp_path, d
         wait_until(router, lambda: set(tmp_path.glob("scratch/*/commits/[0-9]*")) - commits)
         publish(broker, b"after")
         wait_for(broker, downlink, b"after")
+
+
+def test_restored_and_removed_nodes_block_nothing_and_can_return(spark, broker, tmp_path, downlink):
+    broker.create_nodes("n2")
+    for node in ("n2", "restored"):
+        broker.subscribe(f"at-{node}", "a", node)
+    broker.publish("a", b"in-band", [RouteHit("a", "restored")])
+    publish(broker, b"before")
+    with running_router(spark, broker, tmp_path, batch_seconds=600, rollover="seamless") as router:
+        wait_for(broker, downlink, b"before")
+        state = describe(router.supervisor, "realtime", Health())
+        view = SimpleNamespace(gateways=list, active_router=lambda: (state(), None))
+        removed = broker.topics.downlink("n2")
+        assert removed in remove_node(broker.bootstrap, broker.topics, view, "n2")
+        assert removed in router.supervisor.plan.skipped
+        publish(broker, b"removed")
+        wait_for(broker, downlink, b"removed")
+        wait_until(router, lambda: removed in router.supervisor.plan.missing)
+
+        broker.create_nodes("n2")
+        broker.publish("new", b"first", [RouteHit("new", "n2")])
+        broker.flush()
+        wait_for(broker, removed, b"first")
+        assert (state().restarts, state().quarantine) == (0, ())
 
 
 def test_real_time_mode_skips_what_retention_has_deleted(spark, broker, tmp_path, downlink):

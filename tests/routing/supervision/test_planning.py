@@ -4,12 +4,15 @@ from dataclasses import replace
 
 import pytest
 
+from contracts.wall_clock import epoch_ms
 from kafkaio.metadata import Replicas
 from routing.errors import CheckpointError
 from routing.supervision.generations import Generation, Position
 from routing.supervision.metrics import RouterMetrics
 from routing.supervision.planning import Planner, QueryPlan
 from tests.routing.fake_cluster import APP, HEALTHY, OFFLINE, TOPICS, FakeCluster, write_commit
+
+DOWNLINK = TOPICS.downlink("gone")
 
 
 class Router:
@@ -123,7 +126,7 @@ def test_a_short_outage_pauses_nothing(cluster, router, monkeypatch):
 
 
 @pytest.mark.parametrize("replace_query", [Router.restart, Router.roll_over])
-@pytest.mark.parametrize(("ends", "start"), [((), 1_000), ((1_100, 1_200, 1_300), 1_200)])
+@pytest.mark.parametrize(("ends", "start"), [((), 900), ((1_100, 1_200, 1_300), 1_200)])
 def test_a_recreated_topic_resumes_from_the_second_last_check_that_missed_it(
     cluster, router, replace_query, ends, start
 ):
@@ -145,3 +148,48 @@ def test_the_position_does_not_pass_the_backlog_of_a_recreated_topic(cluster, ro
     cluster.topics[APP] = HEALTHY
     router.commit(900)
     assert router.new_process().starts == {0: 300}
+
+
+@pytest.mark.parametrize("target", [TOPICS.persisted, TOPICS.shares, DOWNLINK, APP])
+def test_a_recreated_target_gets_its_backlog_although_a_rollover_fails(cluster, router, target):
+    cluster.targets = {target}
+    cluster.topics.pop(target, None)
+    router.roll_over(1_000)
+    assert router.planner.is_current(router.plan)
+    cluster.end, cluster.topics[target] = 2_000, HEALTHY
+    router.planner.succeed(router.plan, {0: 1_500})  # this successor never runs
+    assert not router.planner.is_current(router.plan)
+    assert router.is_outdated()
+    router.commit(1_800)
+    assert cluster.position.generation.starts == {0: 1_000}
+    assert router.roll_over(2_000).resumed == {target: {0: 1_000}}
+
+
+def test_a_downlink_that_never_existed_is_skipped_without_an_alarm(cluster, router):
+    cluster.targets.add(DOWNLINK)
+    router.new_process()
+    assert (router.plan.skipped, router.plan.quarantine) == ({DOWNLINK}, set())
+
+
+def test_a_removed_downlink_is_skipped_from_before_its_deletion_until_it_returns(cluster, router):
+    cluster.topics[DOWNLINK], cluster.removed[DOWNLINK] = HEALTHY, epoch_ms() + 600_000
+    assert router.is_outdated()
+    assert router.roll_over(500).paused == {DOWNLINK: {0: 500}}
+    assert not router.is_outdated()
+    del cluster.topics[DOWNLINK]
+    cluster.removed[DOWNLINK] = epoch_ms() - 1
+    assert router.is_outdated()
+    assert not router.roll_over(1_000).paused
+    router.new_process()
+    assert (router.plan.skipped, router.plan.quarantine) == ({DOWNLINK}, set())
+    cluster.end, cluster.topics[DOWNLINK] = 2_000, HEALTHY
+    assert router.is_outdated()
+    assert (router.roll_over(2_000).resumed, router.plan.skipped) == ({DOWNLINK: {0: 1_000}}, set())
+
+
+def test_an_abandoned_removal_loses_nothing(cluster, router):
+    cluster.topics[DOWNLINK], cluster.removed[DOWNLINK] = HEALTHY, epoch_ms() + 600_000
+    router.roll_over(500)
+    cluster.removed[DOWNLINK] = epoch_ms() - 1
+    assert router.is_outdated()
+    assert router.roll_over(900).resumed == {DOWNLINK: {0: 500}}

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from contracts.kafka_topics import KafkaTopic
-from contracts.router_record import KEY, POSITIONS
+from contracts.router_record import KEY, POSITIONS, REMOVALS
 from routing.errors import CheckpointError
 from routing.supervision.generations import Generation, Position
 from routing.supervision.router_log import RouterLog
@@ -28,6 +28,12 @@ def test_routers_create_and_share_the_topic(kafka, topics):
     for position in (Position(Generation(2, {0: 5}, paused, {"b": {0: 3}}, "id"), frozenset("c")), None):
         first.store(position)
         assert second.load() == position
+
+    for value, until_ms in ((b'{"until_ms":7}', 7), (b"junk", 7), (b'{"until_ms":5}', 5)):
+        broker.producer.produce(topics.router, value, b"downlink", REMOVALS)
+        broker.flush()
+        first.claim()
+        assert first.removals() == second.removals() == {"downlink": until_ms}
 
     broker.producer.produce(topics.router, b"junk", KEY, POSITIONS)
     broker.flush()
