@@ -41,6 +41,8 @@ class Session(_Entry):
     will: DelayedWill | None = None
     retention: dict[str, str] = {}
     """The `retention.*` settings of an APPLICATION's topic."""
+    has_lowered_qos: bool = False
+    """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
 
 
 class DelayedWill(msgspec.Struct, gc=False):

@@ -7,17 +7,16 @@ can show a removal, and only then takes the logs' ends, up to which it reads add
 
 from __future__ import annotations
 
-import itertools
 import sqlite3
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from operator import itemgetter
 
 import msgspec
 
 from admin.backup.entries import Entry, Group, Queued, SharedTopic
 from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
+from admin.backup.sessions import applied_events, queued_late
 from contracts import shared_record, subscription_record
 from contracts.application_shares import GroupDeduplication, consumer_group, is_of_application_share
 from contracts.persisted_record import Message
@@ -27,25 +26,39 @@ from sluicemq.formats import headers as h
 from sluicemq.formats.errors import RecordError
 
 
-class DeviceGroups:
-    """The groups that `tbmq.msg.shared` serves."""
+class _Groups:
+    """Collects messages by group, in a table of the scratch database."""
 
-    def __init__(self, logs: Logs, persisted: PersistedQueues, scratch: sqlite3.Connection) -> None:
-        self._logs, self._persisted, self._scratch = logs, persisted, scratch
-        scratch.executescript(
-            "CREATE TABLE shared (name TEXT, entry BLOB); CREATE INDEX names ON shared (name)"
-        )
+    def __init__(self, logs: Logs, scratch: sqlite3.Connection) -> None:
+        self._logs, self._scratch, self._kind = logs, scratch, type(self).__name__
+        scratch.execute("CREATE TABLE IF NOT EXISTS shared (kind TEXT, name TEXT, entry BLOB)")
+        scratch.execute("CREATE INDEX IF NOT EXISTS names ON shared (kind, name)")
 
     def add(self, messages: Iterable[Message]) -> None:
         """Queue messages for their groups."""
-        rows = ((one.filter, msgspec.msgpack.encode(Queued.of(one))) for one in messages)
-        self._scratch.executemany("INSERT INTO shared VALUES (?, ?)", rows)
+        rows = ((self._kind, one.filter, msgspec.msgpack.encode(Queued.of(one))) for one in messages)
+        self._scratch.executemany("INSERT INTO shared VALUES (?, ?, ?)", rows)
+
+    def _added(self, group: str) -> Iterator[Queued]:
+        query = "SELECT entry FROM shared WHERE kind = ? AND name = ? ORDER BY rowid"
+        for (entry,) in self._scratch.execute(query, (self._kind, group)):
+            yield msgspec.msgpack.decode(entry, type=Queued)
+
+
+class DeviceGroups(_Groups):
+    """The groups that `tbmq.msg.shared` serves. Construct it before the sessions are read."""
+
+    def __init__(self, logs: Logs, persisted: PersistedQueues, scratch: sqlite3.Connection) -> None:
+        super().__init__(logs, scratch)
+        self._persisted, self._applied = persisted, applied_events(logs)
 
     def entries(self) -> Iterator[Entry]:
         """Each group that has messages, and those. Call it once the sessions are saved."""
         persisted = self._persisted
         persisted.follow_shares(with_removals=True)
         states, parked = self._read_states()
+        # After the states, because a dispatcher reports these before it commits its position.
+        self.add(persisted.take_stranded(queued_late(self._logs, self._applied)))
         self.add(persisted.take_shares(parked=False))  # a member is given the oldest
         for group in parked:
             self.add(persisted.take(group)[0])
@@ -53,10 +66,11 @@ class DeviceGroups:
         self.add(persisted.take_shares(parked=False))
         self.add(persisted.take_shares(parked=True))
         self.add(self._undispatched(states))
-        rows = self._scratch.execute("SELECT name, entry FROM shared ORDER BY name, rowid")
-        for group, own in itertools.groupby(rows, itemgetter(0)):
+        for (group,) in self._scratch.execute(
+            "SELECT DISTINCT name FROM shared WHERE kind = ?", (self._kind,)
+        ):
             yield Group(group)
-            yield from (msgspec.msgpack.decode(entry, type=Queued) for _, entry in own)
+            yield from self._added(group)
 
     def _read_states(self) -> tuple[dict[int, DispatchState], set[str]]:
         """The dispatchers' states by partition, and the groups with parked messages."""
@@ -85,11 +99,12 @@ class DeviceGroups:
                     yield one
 
 
-class ApplicationGroups:
+class ApplicationGroups(_Groups):
     """The groups of APPLICATIONs. Construct it before the ends of the members' topics are taken."""
 
-    def __init__(self, logs: Logs) -> None:
-        self._logs, prefix = logs, logs.topics.application_share_prefix
+    def __init__(self, logs: Logs, scratch: sqlite3.Connection) -> None:
+        super().__init__(logs, scratch)
+        prefix = logs.topics.application_share_prefix
         self._ends = {topic: logs.ends(topic) for topic in sorted(logs.existing) if topic.startswith(prefix)}
         self._committed: dict[str, dict[str, dict[int, tuple[int, str]]]] = {one: {} for one in self._ends}
         """By topic and group."""
@@ -109,6 +124,7 @@ class ApplicationGroups:
             )
             for group in sorted(groups):
                 yield Group(group, is_of_applications=True)
+                yield from self._added(group)
                 for partition, end in ends.items():
                     yield from map(Queued.of, self._waiting(topic, partition, end, group))
 

@@ -16,6 +16,7 @@ from contracts.partitioner import partition_of
 from contracts.persisted_log import PartitionFold, Position
 from contracts.persisted_record import Event, Message
 from contracts.shared_record import is_group
+from coordinator.sessions.releases import stranded
 from stores.port import ClientBacklog, Store
 
 _FOLDED_RECORDS, _FOLDED_BYTES = 20_000, 32 << 20
@@ -38,7 +39,7 @@ class PersistedQueues:
         self._fold(lambda _: True)
 
     def take(self, key: str) -> tuple[Iterator[Message], set[int]]:
-        """The messages of a client or group, and the offsets that await PUBCOMP.
+        """The messages of a client or group, and the offsets that await PUBCOMP. Shared ones are given out once.
 
         Raises:
             AdminError: The store has lost data.
@@ -56,7 +57,14 @@ class PersistedQueues:
                     yield one.offset, one.value, one.headers
             yield from self._take_tail(key)
 
-        return (one for one in _decoded(key, records()) if one.offset not in received), received
+        def messages() -> Iterator[Message]:
+            for one in _decoded(key, records()):
+                if is_group(one.filter):
+                    self._cleared[key] = wanted.stop
+                if one.offset not in received:
+                    yield one
+
+        return messages(), received
 
     def clear(self, key: str) -> None:
         """Keep a queue that was taken from the client's next session."""
@@ -72,6 +80,21 @@ class PersistedQueues:
         for (key,) in self._scratch.execute("SELECT DISTINCT key FROM tail").fetchall():
             if is_group(key) == parked:
                 yield from (one for one in _decoded(key, self._take_tail(key)) if is_group(one.filter))
+
+    def take_stranded(self, late: dict[str, set[int]]) -> Iterator[Message]:
+        """Those of some members' late messages, by offset, that a session's end has cleared or that came after it."""
+        for key in late:
+            yield from (one for one in self.take(key)[0] if is_group(one.filter))
+        topic, found = self._logs.topics.persisted, defaultdict[str, list[Message | Event]](list)
+        for partition in sorted(set(map(self._partition, late))):
+            start = min(min(offsets) for key, offsets in late.items() if self._partition(key) == partition)
+            for one in self._logs.queue_records(
+                topic, partition, start, self._logs.offsets.end(topic, partition)
+            ):
+                if one.client_id in late and (isinstance(one, Event) or one.offset in late[one.client_id]):
+                    found[one.client_id].append(one)
+        for key, offsets in late.items():
+            yield from stranded(offsets, found[key], has_queue=True)
 
     def _partition(self, key: str) -> int:
         return partition_of(persisted_record.encode_key(key), len(self._stored_to))

@@ -9,14 +9,14 @@ from admin.backup.entries import Entry, Queued
 from admin.backup.groups import ApplicationGroups, DeviceGroups
 from admin.backup.logs import Logs
 from admin.backup.persisted import PersistedQueues
-from admin.backup.sessions import StoredSession, read_sessions
-from contracts.application_progress import offsets_of
+from admin.backup.sessions import Returning, StoredSession, read_sessions
+from contracts.application_progress import Progress, unfinished
 from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
 from contracts.routed_record import is_of_rule, partition_at_source
 from contracts.session_event import APPLICATION, Subscription
 from contracts.shared_record import is_group
-from coordinator.sessions.releases import returned_of
+from coordinator.sessions.releases import is_below_qos_2, returned_of
 from sluicemq.formats import headers as h
 from sluicemq.formats.topics import matches
 from stores.port import Store
@@ -30,7 +30,7 @@ class Queues:
 
     def __init__(self, logs: Logs, store: Store | None, scratch: sqlite3.Connection) -> None:
         self._logs, topics = logs, logs.topics
-        self._application_groups = ApplicationGroups(logs)
+        self._application_groups = ApplicationGroups(logs, scratch)
         logs.list_topics()  # a new member may have been given older messages
         applications = [(name, 0) for name in logs.existing if name.startswith(topics.application_prefix)]
         self._ends = logs.offsets.ends_of(applications) if applications else {}
@@ -42,6 +42,8 @@ class Queues:
         for one in read_sessions(self._logs, now_ms):
             if isinstance(one, StoredSession):
                 yield from self._of_session(one, now_ms)
+            elif isinstance(one, Returning):
+                self._application_groups.add(self._returning(one))
             else:
                 self._device_groups.add(returned_of(one, list(self._persisted.take(one.client_id)[0])))
                 self._persisted.clear(one.client_id)
@@ -82,15 +84,23 @@ class Queues:
     def _of_application(self, session: StoredSession) -> tuple[Iterator[Message], set[int]]:
         if (progress := session.progress) is None:
             return iter(()), set()
-        topic, repeats = self._logs.topics.application(session.client_id), Repeats.from_json(progress.marks)
-        skipped = {*offsets_of(progress.acked), *progress.received}
-        messages = (
-            one
-            for one in self._logs.messages(topic, 0, progress.floor, self._ends.get((topic, 0), 0))
-            if not repeats.is_repeat(one.source_partition, one.source_offset, "", one.filter)
-            and one.offset not in skipped
-        )
-        return messages, set(progress.received)
+        return self._unfinished(session.client_id, progress), set(progress.received)
+
+    def _returning(self, returning: Returning) -> Iterator[Message]:
+        pending, sent = returning.pending, set(returning.pending.sent)
+        for one in self._unfinished(returning.client_id, pending.progress, pending.end):
+            was_sent = pending.is_sent_unknown or one.offset in sent
+            if is_group(one.filter) and (not was_sent or is_below_qos_2(one, pending.below_qos_2)):
+                yield one
+
+    def _unfinished(self, client_id: str, progress: Progress, before: int | None = None) -> Iterator[Message]:
+        """The messages in an APPLICATION's topic that need a PUBLISH."""
+        topic, repeats = self._logs.topics.application(client_id), Repeats.from_json(progress.marks)
+        end, is_unfinished = self._ends.get((topic, 0), 0), unfinished(progress)
+        for one in self._logs.messages(topic, 0, progress.floor, end if before is None else min(end, before)):
+            is_repeat = repeats.is_repeat(one.source_partition, one.source_offset, "", one.filter)
+            if not is_repeat and is_unfinished(one.offset, one.filter):
+                yield one
 
 
 def _predates(message: Message, subscriptions: dict[str, Subscription]) -> bool:

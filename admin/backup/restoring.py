@@ -273,10 +273,13 @@ class _Queues:
         received = tuple(queue.packet_ids)
         if received and not is_application:
             self._event(queue, EventKind.RECEIVED, received)
+        filters, has_left_group = {one.filter for one in session.subscriptions}, False
         for message in messages:
             self._enqueue(queue, message, message.packet_id)
+            has_left_group |= is_group(message.filter) and message.filter not in filters
+        record = _session_record(session, queue.packet_ids, received, has_left_group)
         parts: dict[bytes, SessionRecord | SessionPart] = {
-            session_record.session_key(client_id): _session_record(session, queue.packet_ids, received),
+            session_record.session_key(client_id): record,
             **{session_record.subscription_key(client_id, one.filter): one for one in session.subscriptions},
             **{
                 session_record.exchange_key(client_id, one): InboundExchange(one, "confirmed")
@@ -339,7 +342,9 @@ def _until_next_owner(entries: Iterator[Entry], following: list[Entry]) -> Itera
         yield entry
 
 
-def _session_record(session: Session, packet_ids: dict[int, int], received: tuple[int, ...]) -> SessionRecord:
+def _session_record(
+    session: Session, packet_ids: dict[int, int], received: tuple[int, ...], has_left_group: bool
+) -> SessionRecord:
     return SessionRecord(
         OFFLINE,
         _NODE,
@@ -358,4 +363,6 @@ def _session_record(session: Session, packet_ids: dict[int, int], received: tupl
         keep_alive=session.keep_alive,
         credentials=session.credentials,
         packet_ids=tuple(number for pair in packet_ids.items() for number in pair),
+        has_left_group=has_left_group,
+        has_lowered_qos=session.has_lowered_qos,
     )

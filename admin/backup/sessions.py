@@ -13,15 +13,31 @@ from contracts import session_event, session_record
 from contracts.application_progress import Progress
 from contracts.consumer_groups import sessions_group
 from contracts.persisted_record import packet_id
-from contracts.session_event import CommandGiven, ConnectRequested, InboundExchange, Subscription
-from contracts.session_record import CONNECTED, LINGERING, KeyPart, SessionPart, SessionRecord, StoredWill
-from contracts.shared_record import is_group
+from contracts.session_event import (
+    APPLICATION,
+    CommandGiven,
+    ConnectionEnded,
+    ConnectRequested,
+    InboundExchange,
+    QueuedLate,
+    SessionEvent,
+    Subscription,
+)
+from contracts.session_record import (
+    CONNECTED,
+    LINGERING,
+    KeyPart,
+    PendingReturn,
+    SessionPart,
+    SessionRecord,
+    StoredWill,
+)
 from coordinator.sessions.effects import Release, Store
 from coordinator.sessions.ownership import Ownership
 from kafkaio.records import record_headers
 from sluicemq.formats.errors import RecordError
 
-_Clients = dict[str, dict[KeyPart, SessionRecord | SessionPart | None]]
+_Parts = dict[KeyPart, SessionRecord | SessionPart | None]
 
 
 @dataclass
@@ -77,6 +93,7 @@ class StoredSession:
             record.keep_alive,
             self.will,
             retention,
+            record.has_lowered_qos,
         )
 
     @property
@@ -92,59 +109,99 @@ class StoredSession:
         return None
 
 
-def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Release]:
-    """The sessions that outlive their connections, and the queues that the others return to their share groups.
+@dataclass
+class Returning:
+    """Messages in an APPLICATION's topic that have left its session, and have not reached their groups."""
+
+    client_id: str
+    pending: PendingReturn
+
+
+def read_sessions(logs: Logs, now_ms: int) -> Iterator[StoredSession | Release | Returning]:
+    """The sessions that outlive their connections, and what the owners have yet to return to share groups.
 
     An expired session counts until its owner has ended it. One partition is in memory at a time.
     """
-    topics = logs.topics
-    # Before the state, so that an event is applied twice rather than never.
-    applied = logs.committed(sessions_group(topics.prefix), topics.session_requests)
-    for partition in logs.ends(topics.sessions):
-        clients, releases = _read_partition(logs, partition, applied.get(partition, (0, ""))[0], now_ms)
-        yield from releases
-        while clients:
-            client_id, parts = clients.popitem()
-            record = parts.pop(None, None)
-            if not isinstance(record, SessionRecord):
-                continue
-            others = [one for one in parts.values() if not isinstance(one, SessionRecord | None)]
-            session = StoredSession(client_id, record, others)
-            if record.expiry and not record.is_cleared:
-                yield session
-            elif shared := tuple(one for one in session.subscriptions.values() if is_group(one.filter)):
-                yield Release(client_id, shared, None if session.is_sent_unknown else record.sent)
+    applied = applied_events(logs)  # before the state, so that an event is applied twice rather than never
+    for partition in logs.ends(logs.topics.sessions):
+        sessions = _Partition(logs, partition, now_ms)
+        for client_id, event in _events(logs, partition, applied):
+            if not isinstance(
+                event, ConnectRequested | CommandGiven
+            ):  # nobody was told that these took effect
+                yield from sessions.apply(client_id, event)
+        yield from sessions.take_all()
 
 
-def _read_partition(
-    logs: Logs, partition: int, first_event: int, now_ms: int
-) -> tuple[_Clients, list[Release]]:
-    clients: _Clients = defaultdict(dict)
-    states, events = logs.topics.sessions, logs.topics.session_requests
-    for stored in logs.compacted(states, partition):
-        with suppress(RecordError):  # as the owners do
-            key, value = stored.key(), stored.value()
-            client_id, part = session_record.decode_key(key)
-            if value is not None:
-                clients[client_id][part] = session_record.decode(key, value, record_headers(stored))
-            else:
-                clients[client_id].pop(part, None)
-                if not clients[client_id]:
-                    del clients[client_id]
-    owner, loaded, releases = Ownership(), set[str](), list[Release]()
-    for stored in logs.ranges.records(events, partition, first_event, logs.offsets.end(events, partition)):
+def applied_events(logs: Logs) -> dict[int, int]:
+    """By partition, the offset before which the owners have applied all events."""
+    committed = logs.committed(sessions_group(logs.topics.prefix), logs.topics.session_requests)
+    return {partition: offset for partition, (offset, _) in committed.items()}
+
+
+def queued_late(logs: Logs, applied: dict[int, int]) -> dict[str, set[int]]:
+    """By client id, the offsets that dispatchers have reported since `applied` as queued after their member left."""
+    late: dict[str, set[int]] = defaultdict(set)
+    for partition in logs.ends(logs.topics.session_requests):
+        for client_id, event in _events(logs, partition, applied):
+            if isinstance(event, QueuedLate) and event.offsets:
+                late[client_id].update(event.offsets)
+    return late
+
+
+def _events(logs: Logs, partition: int, applied: dict[int, int]) -> Iterator[tuple[str, SessionEvent]]:
+    topic, start = logs.topics.session_requests, applied.get(partition, 0)
+    for record in logs.ranges.records(topic, partition, start, logs.offsets.end(topic, partition)):
         with suppress(RecordError):
-            client_id, _ = session_record.decode_key(stored.key())
-            event = session_event.decode_event(stored.value(), record_headers(stored))
-            if isinstance(event, ConnectRequested | CommandGiven):  # nobody was told that it took effect
-                continue
-            if client_id not in loaded:
-                loaded.add(client_id)
-                for part, record in clients[client_id].items():
-                    owner.restore(client_id, part, record)
-            for effect in owner.apply(client_id, event, now_ms):
-                if isinstance(effect, Store):
-                    clients[client_id][session_record.decode_key(effect.key)[1]] = effect.record
-                elif isinstance(effect, Release):
-                    releases.append(effect)
-    return clients, releases
+            client_id, _ = session_record.decode_key(record.key())
+            yield client_id, session_event.decode_event(record.value(), record_headers(record))
+
+
+class _Partition:
+    """One partition's sessions. Only those with events are loaded into the owner's state machine."""
+
+    def __init__(self, logs: Logs, partition: int, now_ms: int) -> None:
+        self._owner, self._loaded, self._now_ms = Ownership(), set[str](), now_ms
+        clients = self._clients = defaultdict[str, _Parts](dict)
+        for stored in logs.compacted(logs.topics.sessions, partition):
+            with suppress(RecordError):  # as the owners do
+                key, value = stored.key(), stored.value()
+                client_id, part = session_record.decode_key(key)
+                if value is not None:
+                    clients[client_id][part] = session_record.decode(key, value, record_headers(stored))
+                else:
+                    clients[client_id].pop(part, None)
+                    if not clients[client_id]:
+                        del clients[client_id]
+
+    def apply(self, client_id: str, event: SessionEvent) -> Iterator[Release]:
+        parts = self._clients[client_id]
+        if client_id not in self._loaded:
+            self._loaded.add(client_id)
+            for part, record in parts.items():
+                self._owner.restore(client_id, part, record)
+        for effect in self._owner.apply(client_id, event, self._now_ms):
+            if isinstance(effect, Store):
+                parts[session_record.decode_key(effect.key)[1]] = effect.record
+            elif isinstance(effect, Release):
+                yield effect
+
+    def take_all(self) -> Iterator[StoredSession | Release | Returning]:
+        for client_id in list(self._clients):
+            record = self._clients[client_id].get(None)
+            session = record if isinstance(record, SessionRecord) else None
+            if session and (session.is_cleared or not session.expiry):
+                if session.is_persistent:  # it ends with its connection, as on a lost node
+                    lost = ConnectionEnded(session.node, "", session.connection, None, self._now_ms)
+                    yield from self.apply(client_id, lost)
+                session = None
+            parts = [
+                one
+                for one in self._clients.pop(client_id).values()
+                if not isinstance(one, SessionRecord | None)
+            ]
+            for one in parts:
+                if isinstance(one, PendingReturn) and one.client_type == APPLICATION:
+                    yield Returning(client_id, one)
+            if session:
+                yield StoredSession(client_id, session, parts)

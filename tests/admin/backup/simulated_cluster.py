@@ -7,6 +7,7 @@ import random
 from collections import defaultdict
 from functools import partial
 from itertools import count
+from types import SimpleNamespace
 
 from contracts import persisted_record, session_event, session_record, shared_record, subscription_record
 from contracts.application_progress import Progress, ranges_of
@@ -23,6 +24,8 @@ from contracts.session_event import (
     ApplicationProgress,
     ConnectionEnded,
     ConnectRequested,
+    QueuedLate,
+    SharesDeclined,
     Subscribed,
     Subscription,
 )
@@ -31,7 +34,8 @@ from contracts.share_strategies import Strategies
 from contracts.will_record import Will
 from coordinator.sessions.effects import PublishWill, Release, Store
 from coordinator.sessions.ownership import Ownership
-from coordinator.sessions.releases import returned_of
+from coordinator.sessions.releases import Releases
+from coordinator.sessions.returns.reader import _portion
 from coordinator.shares.applications.dispatch import GroupPartition
 from coordinator.shares.dispatch import SharedMessage, receiver
 from coordinator.shares.partition import DispatchedPartition
@@ -61,8 +65,10 @@ class SimulatedCluster:
         self.acknowledged = set()
         """The payloads that the cluster has accepted, including the wills whose delay has begun."""
         self.finished = {name: set() for name in RECEIVERS}
-        self.returning = 0
-        """How many members have written messages to their group, and not yet finished their own copies."""
+        self.moving = 0
+        """How many components have written messages to a new place, and not yet removed them from the old one."""
+        self._releases = Releases(SimpleNamespace(read=self._queue, since=self._records_since))
+        self._levels = self.random.choice(((1,), (1, 2)))
         self._numbers = count()
         self._owner = Ownership()
         self._members = {DEVICES: {}, APPLICATIONS: {}}
@@ -86,7 +92,7 @@ class SimulatedCluster:
         self._steps = [
             *(partial(next, client) for client in clients),
             *(self._publish, self._take_inbox, self._publish_delayed, self._route, self._own, self._sink),
-            *(self._dispatch, self._unpark, self.commit_position, self._dispatch_to_applications),
+            *(partial(next, self._dispatcher()), self._dispatch_to_applications, self._return_queue) * 2,
         ]
         self.change_speeds()
 
@@ -112,7 +118,7 @@ class SimulatedCluster:
     # publishing
 
     def _publish(self):
-        payload, headers = b"m%d" % next(self._numbers), headers_at(self.random.choice((1, 1, 2)))
+        payload, headers = b"m%d" % next(self._numbers), headers_at(self.random.choice(self._levels))
         topic = self.random.choice((TOPICS.publishes, TOPICS.publishes, TOPICS.inbox))
         key = self.random.choice((b"t", b"$delayed/1/t")) if topic == TOPICS.inbox else b"t"
         self.kafka.produce(topic, payload, key, headers, self._any_partition())
@@ -154,7 +160,23 @@ class SimulatedCluster:
             self._commit(self._owner.apply(one.key().decode(), event, self.now_ms))
         self._commit(self._owner.expire(self.now_ms))
 
+    def _return_queue(self):
+        if self.random.random() < 0.3 and (read := self._owner.returns.next_read(lambda *_: True)):
+            end = read.wanted.end
+            queue = (
+                one for one in self._queue(read.client_id, with_done=True) if end is None or one.offset < end
+            )
+            self._commit(self._owner.returns.take(read, _portion(read, queue)))
+
     def _commit(self, effects):
+        for returned in self._releases.returns(effects):
+            offsets = [one.offset for one in returned.messages]
+            for one in returned.messages:
+                self._return(one)
+            if returned.client_type == APPLICATION:
+                self._done[returned.client_id].update(offsets)
+            else:
+                self._log_event(returned.client_id, EventKind.ACKED, offsets)
         for effect in effects:
             if isinstance(effect, Store):
                 record, (client_id, _) = effect.record, session_record.decode_key(effect.key)
@@ -164,18 +186,38 @@ class SimulatedCluster:
                 if getattr(record, "due_at_ms", None):
                     self.acknowledged.add(record.will.payload)
             elif isinstance(effect, Release):
-                for one in returned_of(effect, self._queue(effect.client_id)):
-                    self._return(one)
                 self._log_event(effect.client_id, EventKind.CLEARED)
             elif isinstance(effect, PublishWill):
                 self.kafka.produce(TOPICS.publishes, effect.stored.will.payload, b"t", headers_at(1))
                 self.acknowledged.add(effect.stored.will.payload)
 
-    def _dispatch(self):
-        partition, start = self._dispatched, self._dispatched.next_offset
-        partition.take(self.kafka.read(TOPICS.shares, partition.number, start, start + 6))
-        self._write(partition.dispatch.plan(lambda group: list(self._members[group].values())))
-        partition.dispatch.planned()
+    def _dispatcher(self):
+        partition, members = self._dispatched, self._members[DEVICES]
+        while True:
+            yield
+            self.random.choice((self._unpark, self._unpark, self.commit_position))()
+            partition.take(self.kafka.read(TOPICS.shares, partition.number, partition.next_offset)[:6])
+            writes = partition.dispatch.plan(lambda _: list(members.values()))
+            if writes and partition.may_append(writes):
+                yield from self._append(writes)
+            else:
+                self._write(writes)
+            partition.dispatch.planned()
+
+    def _append(self, writes):
+        """Without a transaction, the chosen members can leave first."""
+        self.moving += 1
+        yield from range(self.random.choice((0, 12)))
+        queued = []
+        for write in writes:
+            self._write([write])
+            if member := getattr(write, "member", None):
+                queued.append((member, self._queue(member.client_id)[-1].offset))
+        yield
+        for member, offset in queued:
+            if self._members[DEVICES][member.client_id] is not member:
+                self._send(member.client_id, QueuedLate((offset,)))
+        self.moving -= 1
 
     def _unpark(self):
         dispatch, member = self._dispatched.dispatch, receiver(list(self._members[DEVICES].values()))
@@ -234,14 +276,18 @@ class SimulatedCluster:
             self._set_online(group, client_id, False)
             yield
             expiry = self.random.choice((NEVER, NEVER, 0, 1))
-            # The owner returns the queue of a DEVICE whose session ends.
-            if self.random.random() < 0.5 or (group == APPLICATIONS and expiry != NEVER):
-                for one in (unsent := self._queue(client_id)):
+            way, unsent = self.random.choice(("stay", "decline", "return")), self._queue(client_id)
+            if way == "decline":
+                self._send(client_id, SharesDeclined(connection, tuple(one.offset for one in unsent)))
+                self._done[client_id].update(one.offset for one in unsent)
+                yield
+            elif way == "return":  # as the nodes of release 0.2.0 do
+                for one in unsent:
                     self._return(one)
-                self.returning += 1
+                self.moving += 1
                 yield
                 self._finish(client_id, connection, unsent)
-                self.returning -= 1
+                self.moving -= 1
             self._send(client_id, ConnectionEnded("n", "b", connection, expiry, self.now_ms))
             if expiry != NEVER:
                 client_id = None
@@ -306,13 +352,17 @@ class SimulatedCluster:
 
     # the logs
 
-    def _queue(self, key):
+    def _queue(self, key, with_done=False):
         if not shared_record.is_group(key) and (topic := TOPICS.application(key)) in self.kafka.logs:
-            records = self.kafka.read(topic, 0)
-            return [decoded(one, key.encode()) for one in records if one.offset() not in self._done[key]]
+            records, done = self.kafka.read(topic, 0), () if with_done else self._done[key]
+            return [decoded(one, key.encode()) for one in records if one.offset() not in done]
         partition = partition_of(key.encode(), PARTITIONS)
         changes = self._fold(partition, self._folds[partition]).clients.get(key)
         return list(changes.added.values()) if changes else []
+
+    def _records_since(self, key, start):
+        records = self.kafka.read(TOPICS.persisted, partition_of(key.encode(), PARTITIONS), start)
+        return [decoded(one) for one in records if one.key() == key.encode()]
 
     def _fold(self, partition, fold):
         for record in self.kafka.read(TOPICS.persisted, partition, fold.next_offset):

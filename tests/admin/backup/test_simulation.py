@@ -10,6 +10,7 @@ import pytest
 from admin.backup import folder, logs, persisted, saving
 from admin.backup.entries import Group, Queued, Session
 from admin.errors import AdminError
+from contracts import application_progress
 from contracts.ordering import OrderingRules
 from stores import open_store
 from tests.admin.backup.simulated_cluster import RECEIVERS, TOPICS, SimulatedCluster
@@ -17,7 +18,8 @@ from tests.admin.backup.simulated_kafka import Readers
 
 
 @pytest.fixture
-def simulated(seed, tmp_path):
+def simulated(seed, tmp_path, monkeypatch):
+    monkeypatch.setattr(application_progress, "MOST_LISTED", 3)
     with closing(open_store(f"sqlite:///{tmp_path}/store.db")) as store:
         cluster = SimulatedCluster(seed, store if seed % 5 else None)
         cluster.run(400)
@@ -85,7 +87,7 @@ def test_a_live_backup_has_all_that_was_acknowledged_before_it(simulated, save):
 
 @pytest.mark.parametrize("seed", range(10))
 def test_a_backup_at_rest_has_each_unfinished_message_once(simulated, save):
-    while simulated.returning:
+    while simulated.moving:
         simulated.run(1)
     simulated.commit_position()
     for name, saved in save(rest).items():
@@ -95,6 +97,8 @@ def test_a_backup_at_rest_has_each_unfinished_message_once(simulated, save):
 
 @pytest.mark.parametrize("seed", [1])
 def test_a_store_that_goes_back_fails_the_backup(simulated, save, tmp_path, monkeypatch):
+    while simulated.store.partition_position(0) is None:
+        simulated.run(1)
     with closing(open_store(f"sqlite:///{tmp_path}/replica.db")) as replica:
         monkeypatch.setattr(simulated.store, "backlog", replica.backlog)
         with pytest.raises(AdminError, match="older copy"):
