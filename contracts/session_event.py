@@ -57,6 +57,30 @@ class Subscription:
 
 
 @dataclass(frozen=True, slots=True)
+class StoredChange:
+    """Subscriptions that changed together. Positions are offsets by partition of `tbmq.msg.all`."""
+
+    start: tuple[int, ...]
+    """Messages up to here were routed before the change."""
+    end: tuple[int, ...] | None = None
+    """Later messages were published after it. None if the connection ended first."""
+    before: tuple[Subscription, ...] = ()
+    """Those that it replaced or removed."""
+    added: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StoredHistory:
+    """The subscription changes that a session's unfinished messages may predate."""
+
+    changed_at_ms: int = 0
+    changes: tuple[StoredChange, ...] = ()
+    """Oldest first."""
+    taken: tuple[tuple[bool, int, int], ...] = ()
+    """Messages from during a change: whether the session's log delivered it, source partition and offset."""
+
+
+@dataclass(frozen=True, slots=True)
 class InboundExchange:
     """A QoS 2 message from the client that is not released yet."""
 
@@ -132,6 +156,7 @@ class ConnectionEnded:
     """Whether it closed before any queued message was delivered, so that the previous `sent` still applies."""
     is_sent_partial: bool = False
     """Whether a lost node may have sent further messages, which this connection has not reached."""
+    history: StoredHistory | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,11 +170,12 @@ class WillBegun:
 
 @dataclass(frozen=True, slots=True)
 class Subscribed:
-    """Subscriptions were added."""
+    """Subscriptions were added, or their history has changed."""
 
     node: str
     connection: str
     subscriptions: tuple[Subscription, ...]
+    history: StoredHistory | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -264,6 +290,7 @@ class Granted:
     """As in `SessionRecord`."""
     may_decline: bool = False
     """Whether the owner knows `SharesDeclined`, which those up to release 0.2.0 skip."""
+    history: StoredHistory | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,7 @@ from contracts.session_event import (
     NEVER,
     ConnectRequested,
     InboundExchange,
+    StoredHistory,
     Subscription,
     as_fields,
     from_fields,
@@ -148,6 +149,7 @@ class SessionRecord:
     """Whether a share group's message may have been sent at QoS 2 although its subscription now has less."""
     has_returned: bool = False
     """Whether it is offline, and has nothing more to return to share groups."""
+    history: StoredHistory | None = None
 
     @property
     def expires_at_ms(self) -> int | None:

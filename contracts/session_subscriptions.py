@@ -40,12 +40,17 @@ def record_of(
     )
 
 
+def estimated_bytes(subscription: Subscription) -> int:
+    """The size of its JSON, without escapes."""
+    return _OPTIONS + len(subscription.filter) + _FLOOR * len(subscription.floors)
+
+
 def portions_of(subscriptions: tuple[Subscription, ...]) -> Iterator[tuple[Subscription, ...]]:
     """The subscriptions, in order, in portions of bounded size."""
     portion: list[Subscription] = []
     size = 0
     for subscription in subscriptions:
-        own = _OPTIONS + len(subscription.filter) + _FLOOR * len(subscription.floors)
+        own = estimated_bytes(subscription)
         size += own
         if portion and size > _PART:
             yield tuple(portion)

@@ -6,7 +6,6 @@ They share a list with RE2 patterns and start with a marker that is invalid RE2,
 from __future__ import annotations
 
 import re
-from itertools import zip_longest
 
 from identity.errors import InvalidError
 from identity.patterns import CLIENT_ID, MAX_PATTERN, USERNAME, placeholder_hint
@@ -27,8 +26,6 @@ DENY = "(?deny)"
 WITHHOLD = "(?withhold)"
 """A whole subscribe rule: any subscription is accepted, and the other rules decide for each message."""
 PLACEHOLDER = re.compile(r"\$\{[^}]*\}")
-
-_WILDCARDS = ("+", "#")
 
 
 def split_rule(rule: str) -> tuple[str, str]:
@@ -70,36 +67,3 @@ def fill_filter(filter: str, client_id: str, username: str | None) -> str | None
     if not all(stays_within_level(values[name]) for name in PLACEHOLDER.findall(filter)):
         return None
     return PLACEHOLDER.sub(lambda found: values[found[0]], filter)
-
-
-def covers(outer: str, inner: str) -> bool:
-    """Whether the filter `outer` matches every topic that the filter or topic `inner` matches."""
-    if _excludes_system_topic(outer, inner):
-        return False
-    for wide, narrow in zip_longest(outer.split("/"), _levels(inner)):
-        if wide == "#":
-            return True
-        if narrow in (None, "#") or wide not in ("+", narrow):
-            return False
-    return True
-
-
-def overlaps(first: str, second: str) -> bool:
-    """Whether two filters or topics have a topic in common."""
-    if _excludes_system_topic(first, second) or _excludes_system_topic(second, first):
-        return False
-    for levels in zip_longest(_levels(first), _levels(second)):
-        if "#" in levels:
-            return True
-        if None in levels or ("+" not in levels and levels[0] != levels[1]):
-            return False
-    return True
-
-
-def _levels(filter: str) -> list[str]:
-    # These two have no parent level to match: it would be the empty topic, which is invalid.
-    return (filter.replace("#", "+/#") if filter in ("#", "/#") else filter).split("/")
-
-
-def _excludes_system_topic(filter: str, topic: str) -> bool:
-    return topic.startswith("$") and filter.startswith(_WILDCARDS)  # [MQTT-4.7.2-1]

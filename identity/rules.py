@@ -14,16 +14,7 @@ from typing import ClassVar
 from contracts.delayed_record import parse_delayed
 from identity.answers import Rules
 from identity.errors import InvalidError
-from identity.filter_rules import (
-    DENY,
-    PLACEHOLDER,
-    WITHHOLD,
-    check_filter,
-    covers,
-    fill_filter,
-    overlaps,
-    split_rule,
-)
+from identity.filter_rules import DENY, PLACEHOLDER, WITHHOLD, check_filter, fill_filter, split_rule
 from identity.patterns import PATTERN_CACHE_SIZE, check_pattern, fill, matches, placeholders_of
 from identity.rule_mistakes import check_placeholders, rule_warnings, wildcard_hint
 from identity.wildcards import allows
@@ -31,6 +22,8 @@ from sluicemq.formats.errors import TopicError
 from sluicemq.formats.topics import (
     DELAYED_PREFIX,
     EXCLUSIVE_PREFIX,
+    covers,
+    overlaps,
     parse_exclusive,
     parse_share,
     validate_filter,

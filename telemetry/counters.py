@@ -16,6 +16,9 @@ _DROPPED = (
     "dropped_over_rate",
     "dropped_large",
     "dropped_expired",
+    "dropped_denied",
+    "dropped_unsubscribed",
+    "dropped_disconnected",
 )
 
 
@@ -103,6 +106,12 @@ class Counters:
     """Deliveries larger than the client's Maximum Packet Size."""
     dropped_expired: int = 0
     """Deliveries whose Message Expiry Interval had passed."""
+    dropped_denied: int = 0
+    """Deliveries of a topic that the client's rules withhold."""
+    dropped_unsubscribed: int = 0
+    """Messages in a persistent session's log whose subscription has ended."""
+    dropped_disconnected: int = 0
+    """Deliveries that were still unsent when a connection ended, and that no session keeps."""
     disconnected_slow: int = 0
     """Clients disconnected because their queue of QoS 1 and 2 messages overflowed."""
     uplink_records: int = 0

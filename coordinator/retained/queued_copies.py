@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from contracts.kafka_topics import KafkaTopics
@@ -91,7 +91,10 @@ class QueuedCopies:
     def _append(self, queue: _Queue, job: _Job, wanted: RetainedFilter, retained: Retained) -> None:
         if retained.expires_at_ms is not None and retained.expires_at_ms <= epoch_ms():
             return
-        record = RetainedRecord(retained.record, retained.partition, retained.offset)
+        message = retained.record
+        if message.qos > wanted.qos:
+            message = replace(message, qos=wanted.qos)
+        record = RetainedRecord(message, retained.partition, retained.offset)
         headers = encode_copy_headers(record, wanted.filter, is_new=wanted.created_at is not None)
         client_id = job.query.client_id
         if job.query.is_application:

@@ -233,6 +233,9 @@ class Ownership:
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
         if event.is_sent_partial and self.returns.may_have_messages(client_id):
             sent = None  # a guess will do for DUP, but not for returning QoS 2
+        has_resumed = is_known and event.expiry is not None
+        if has_resumed and event.history != session.history:
+            session = self._sessions[client_id] = replace(session, history=event.history)
         if is_known and not lingers and not event.is_will_left:
             yield from self._wills.drop(client_id, event.connection)
         if session.state == LINGERING:
@@ -255,6 +258,8 @@ class Ownership:
 
     def _subscribed(self, client_id: str, event: Subscribed, _now_ms: int) -> Iterator[Effect]:
         if self._is_of_session(client_id, event.connection):
+            if event.history is not None:
+                yield self._store(client_id, replace(self._sessions[client_id], history=event.history))
             held = self._subscriptions.setdefault(client_id, {})
             for subscription in event.subscriptions:
                 before, held[subscription.filter] = held.get(subscription.filter), subscription
@@ -479,6 +484,7 @@ class Ownership:
             packet_ids=() if session is None else session.packet_ids,
             has_left_group=session is not None and session.has_left_group,
             has_lowered_qos=session is not None and session.has_lowered_qos,
+            history=None if session is None else session.history,
         )
         yield self._store(client_id, granted)
         if granted.is_persistent and granted.client_type == APPLICATION:
@@ -496,6 +502,7 @@ class Ownership:
             application=self._progress.get(client_id),
             packet_ids=granted.packet_ids,
             may_decline=granted.is_persistent,
+            history=granted.history,
         )
         yield Answer(connect.node, client_id, answer)
 

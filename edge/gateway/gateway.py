@@ -64,7 +64,7 @@ class Edge:
         )
 
         publishing = PublishPipeline(context, offsets, tracing, events, watchdog)
-        retained = RetainedDelivery(link, local, counters, publishing.probes.request)
+        retained = RetainedDelivery(link, local, counters, publishing.probes.request, offsets.published)
         self.subscribing = NodeSubscriptions(context, local, offsets, registry, events, watchdog, retained)
         self.delivery = DeliveryPipeline(
             context,

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 
 from identity.answers import Rules
 from identity.credentials import Credentials
-from identity.filter_rules import DENY, FILTER, WITHHOLD, covers, split_rule
+from identity.filter_rules import DENY, FILTER, WITHHOLD, split_rule
 from identity.imports.disk_collections import DiskList
 from identity.rules import EVERYTHING, Action, patterns_of
+from sluicemq.formats.topics import covers
 
 _CLIENT_FIELDS = {
     "client_id": "client id",

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import zip_longest
 from typing import NamedTuple
 
 from sluicemq.formats.errors import TopicError
@@ -116,6 +117,39 @@ def matches(filter: str, topic: str) -> bool:
         if position == len(given) or level not in ("+", given[position]):
             return False
     return len(wanted) == len(given)
+
+
+def covers(outer: str, inner: str) -> bool:
+    """Whether the filter `outer` matches every topic that the filter or topic `inner` matches."""
+    if _excludes_system_topic(outer, inner):
+        return False
+    for wide, narrow in zip_longest(outer.split("/"), _levels(inner)):
+        if wide == "#":
+            return True
+        if narrow in (None, "#") or wide not in ("+", narrow):
+            return False
+    return True
+
+
+def overlaps(first: str, second: str) -> bool:
+    """Whether two filters or topics have a topic in common."""
+    if _excludes_system_topic(first, second) or _excludes_system_topic(second, first):
+        return False
+    for levels in zip_longest(_levels(first), _levels(second)):
+        if "#" in levels:
+            return True
+        if None in levels or ("+" not in levels and levels[0] != levels[1]):
+            return False
+    return True
+
+
+def _levels(filter: str) -> list[str]:
+    # These two have no parent level to match: it would be the empty topic, which is invalid.
+    return (filter.replace("#", "+/#") if filter in ("#", "/#") else filter).split("/")
+
+
+def _excludes_system_topic(filter: str, topic: str) -> bool:
+    return topic.startswith("$") and filter.startswith(("+", "#"))  # [MQTT-4.7.2-1]
 
 
 @dataclass(frozen=True)

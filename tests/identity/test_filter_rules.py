@@ -6,10 +6,10 @@ import pytest
 
 from identity.answers import Rules
 from identity.errors import InvalidError
-from identity.filter_rules import DENY, FILTER, covers, overlaps
+from identity.filter_rules import DENY, FILTER
 from identity.patterns import check_pattern
 from identity.rules import Permissions, check_rules
-from sluicemq.formats.topics import matches
+from sluicemq.formats.topics import covers, matches, overlaps
 
 
 def paths(levels, depth):

@@ -11,6 +11,8 @@ from edge.gateway.connections.session_handle import SessionHandle
 from sluicemq.formats.headers import Headers
 
 if TYPE_CHECKING:
+    from edge.gateway.subscriptions.history import SubscriptionHistory
+    from edge.gateway.subscriptions.retained.held import HeldMessages
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions
@@ -45,6 +47,8 @@ class ClientState:
         "has_published",
         "headers",
         "held_bytes",
+        "held_messages",
+        "history",
         "id",
         "incoming",
         "is_fenced",
@@ -94,6 +98,10 @@ class ClientState:
         """Whether its session is persistent, so that QoS 1 and 2 messages arrive through a log."""
         self.feed: SessionFeed | None = None
         """Delivers from that log, from just before CONNACK to the end of the connection."""
+        self.history: SubscriptionHistory | None = None
+        """The earlier subscriptions of its persistent session, while messages may predate a change."""
+        self.held_messages: HeldMessages | None = None
+        """Set while a new subscription gets its retained messages."""
         self.is_fenced = False
         """Whether its session may have moved. Its unwritten QoS 1 and 2 publishes are then withdrawn."""
         self.is_will_triggered = False

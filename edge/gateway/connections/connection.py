@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
 from edge.gateway.connections.client_state import ClientState
+from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.handler import Handler
 from edge.gateway.connections.initial_messages import InitialMessages, Progress
 from edge.gateway.connections.outbox import Outbox
@@ -365,7 +366,7 @@ class Connection(ClientState, asyncio.Protocol):
         """Before closing. Without QoS 0, which the transport would hold outside the node's budget."""
         unsent, self._unsent = self._unsent, None
         if unsent is not None:
-            unsent.drop_qos0()
+            self._outbox.counters.dropped_slow += unsent.drop_qos0()
             self._write(transport, unsent.take(unsent.size))
             self._limit_unsent()
 
@@ -433,6 +434,11 @@ class Connection(ClientState, asyncio.Protocol):
             return False
         self.changed()
         return True
+
+    def forget_old_history(self) -> None:
+        """Drop the earlier subscriptions, unless a message from their time may be queued or in transit."""
+        if self.history and not self.history.is_recent and self.feed and not self.core.in_flight:
+            self.history = None if self.feed.progress() is None else self.history
 
     def registered(self) -> None:
         """The cluster has granted the session of a client that was accepted provisionally."""
@@ -559,6 +565,7 @@ class Connection(ClientState, asyncio.Protocol):
     def _ended(self, event: ConnectionEnded) -> None:
         if self._initial is not None:
             self._initial.close()
+        self.forget_old_history()
         self._initial = self.feed = None
         self._cancel_stall_timer()
         if self._drain_timer is not None:
@@ -572,8 +579,8 @@ class Connection(ClientState, asyncio.Protocol):
     def _oversize_received(self, event: OversizeReceived) -> None:
         self.log_oversize(event.size)
 
-    def _nothing_to_do(self, event: object) -> None:
-        pass
+    def _delivery_dropped(self, event: DeliveryDropped) -> None:
+        count_dropped(self._outbox.counters, event.outcome)
 
 
 _HANDLERS: dict[type, Callable[[Connection, Any], None]] = {
@@ -586,7 +593,7 @@ _HANDLERS: dict[type, Callable[[Connection, Any], None]] = {
     DeliveryCompleted: Connection._delivery_completed,
     DeliveryReceived: Connection._delivery_received,
     ReleaseReceived: Connection._release_received,
-    DeliveryDropped: Connection._nothing_to_do,
+    DeliveryDropped: Connection._delivery_dropped,
     DisconnectReceived: Connection._disconnect_received,
     AuthReceived: Connection._auth_received,
 }

@@ -1,10 +1,13 @@
-"""Logs dropped QoS 0 messages at a limited rate."""
+"""Counts dropped messages, and logs those of slow clients at a limited rate."""
 
 from __future__ import annotations
 
 import logging
 import math
 import time
+
+from edge.mqtt.events import DeliveryOutcome
+from telemetry.counters import Counters
 
 log = logging.getLogger(__name__)
 
@@ -32,3 +35,15 @@ class DropLog:
                 extra={"client": client_id},
             )
             self._count, self._next_at = 0, now + _INTERVAL
+
+
+def count_dropped(counters: Counters, outcome: DeliveryOutcome) -> None:
+    """Count a message by the reason for which the core dropped it, if it did."""
+    if outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
+        counters.dropped_large += 1
+    elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
+        counters.dropped_expired += 1
+    elif outcome is DeliveryOutcome.DROPPED_DENIED:
+        counters.dropped_denied += 1
+    elif outcome in (DeliveryOutcome.DROPPED_CLOSED, DeliveryOutcome.DROPPED_QUEUE_FULL):
+        counters.dropped_disconnected += 1

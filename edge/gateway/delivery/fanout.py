@@ -11,6 +11,7 @@ import logging
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from operator import attrgetter
 
 from contracts import probe_record, publish_record, routed_record
@@ -20,7 +21,7 @@ from contracts.publish_record import PublishRecord
 from contracts.routed_record import Route
 from contracts.shared_record import RESERVED, STABLE_SOURCES, RecordHeaders, decode_member, is_group
 from edge.gateway.connections.connection import Connection
-from edge.gateway.connections.drop_log import DropLog
+from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.share_returner import SharedRecord
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
@@ -172,7 +173,7 @@ class Fanout:
             partition, offset = route.partition, route.offset
             for connection, subscription in holders.items():
                 if not subscription.is_newer_than(partition, offset):
-                    self._deliver(connection, subscription, record, outgoing, ())
+                    self._deliver(connection, subscription, route, record, outgoing, ())
         self._order.delivered(route.partition, route.offset)
 
     def _deliver_overlapping(
@@ -189,13 +190,13 @@ class Fanout:
             matching = several.get(client_id)
             if matching is None:
                 if not subscription.is_newer_than(route.partition, route.offset):
-                    self._deliver(connection, subscription, record, outgoing, ())
+                    self._deliver(connection, subscription, route, record, outgoing, ())
             elif matching:
                 several[client_id] = ()  # skip it in the records of its other filters
                 is_own = client_id == record.client_id
                 one = together(matching, route.partition, route.offset, is_own=is_own)
                 if one is not None:
-                    self._deliver(connection, one.subscription, record, outgoing, one.identifiers)
+                    self._deliver(connection, one.subscription, route, record, outgoing, one.identifiers)
 
     def _take_shared(self, route: Route, value: bytes | None, headers: RecordHeaders) -> None:
         """For one member of a group."""
@@ -214,7 +215,7 @@ class Fanout:
             and not (connection.is_persistent and min(record.qos, subscription.qos))
         ):
             message = outgoing_message(record, self._now, shared)
-            self._deliver(connection, subscription, record, message, ())
+            self._deliver(connection, subscription, route, record, message, ())
         elif record.qos and not is_of_application_share(route.partition):
             self._requeue(shared)
         else:
@@ -224,6 +225,7 @@ class Fanout:
         self,
         connection: Connection,
         subscription: Subscription,
+        route: Route,
         record: PublishRecord,
         outgoing: OutgoingMessage,
         ids: tuple[int, ...],
@@ -231,10 +233,20 @@ class Fanout:
         """Send one client its copy; `ids` are the identifiers of its other matching subscriptions."""
         if subscription.no_local and connection.client_id == record.client_id:
             return  # [MQTT-3.8.3-3]
+        if connection.is_persistent and record.qos:
+            history = connection.history
+            if history and history.covers(route.partition, route.offset) and not is_group(route.filter):
+                is_own = connection.client_id == record.client_id
+                current = self._local.counting(connection, route.topic, route.filter)
+                earlier = history.applicable(route, current, is_own=is_own, by_log=False)
+                if (one := together(earlier.values(), route.partition, route.offset, is_own=is_own)) is None:
+                    return
+                subscription, ids = one
+            if subscription.qos:
+                return  # the session's log delivers it
         qos = record.qos if record.qos < subscription.qos else subscription.qos  # `min` is a call
-        if qos and connection.is_persistent:
-            return  # the session's log delivers it
         if not qos and connection.outflow is not None and connection.core.withholds(record.topic):
+            self._counters.dropped_denied += 1
             if self._tracer is not None:
                 self._tracer.passed_over(connection, "denied")
             return  # the core would drop it too, but only after it has used up the rate
@@ -254,17 +266,44 @@ class Fanout:
         identifier = subscription.subscription_id
         if identifier is not None:
             ids = (identifier, *ids)
-        outcome = connection.core.deliver(outgoing, qos, retain, ids, self._now)
+        if (
+            (held := connection.held_messages) is not None
+            and not is_group(route.filter)
+            and held.hold(
+                route,
+                self._local.matching(route.topic),
+                outgoing.size,
+                partial(self._send_held, connection, outgoing, qos, retain, ids),
+            )
+        ):
+            outcome = DeliveryOutcome.QUEUED
+        else:
+            outcome = connection.core.deliver(outgoing, qos, retain, ids, self._now)
         if self._tracer is not None:
             self._tracer.delivered(connection, outgoing, qos, outcome)
         if outcome in _ACCEPTED:
             self._counters.deliveries += 1
             connection.changed()
-        elif outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
-            self._counters.dropped_large += 1
-        elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
-            self._counters.dropped_expired += 1
-        elif outcome is DeliveryOutcome.DROPPED_QUEUE_FULL:
+        else:
+            self._dropped(connection, outcome)
+
+    def _send_held(
+        self, connection: Connection, outgoing: OutgoingMessage, qos: int, retain: bool, ids: tuple[int, ...]
+    ) -> None:
+        try:
+            outcome = connection.core.deliver(outgoing, qos, retain, ids, self._loop.time())
+        except LocalProtocolError as error:
+            self._counters.poison_records += 1
+            log.warning("Skipping a message of %r: %s", outgoing.topic[:80], error)
+            return
+        if outcome in _ACCEPTED:
+            connection.changed()
+        else:
+            self._dropped(connection, outcome)
+
+    def _dropped(self, connection: Connection, outcome: DeliveryOutcome) -> None:
+        count_dropped(self._counters, outcome)
+        if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL:
             # Dropping it would break the QoS guarantee silently, so end the session.
             self._counters.disconnected_slow += 1
             log.warning(

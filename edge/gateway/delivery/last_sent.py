@@ -7,13 +7,13 @@ can overtake the other. No I/O; only the most recent topics are remembered.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from contracts.persisted_record import Message
 from contracts.retained_record import decode_copy, is_copy
 from edge.gateway.subscriptions.local import Subscription
 
-_REMEMBERED = 1_000  # topics; live messages that race with a copy arrive within this many messages
+_REMEMBERED = 1_000  # topics with a recent RETAIN; a copy that races with one arrives within this many
 
 
 @dataclass(slots=True)
@@ -21,19 +21,17 @@ class _Sent:
     """Offsets in one partition of `tbmq.msg.all`."""
 
     partition: int
-    live: int = -1
-    """The newest live message."""
     retained: int = -1
     """The newest live message that was published with RETAIN."""
-    floor: int = -1
-    """The copy sent for a new subscription. Live messages up to here predate that subscription."""
+    floors: dict[str, int] = field(default_factory=dict)
+    """By filter, the copy sent for a new subscription. Live messages up to here predate that subscription."""
 
 
 class LastSent:
-    """What was sent last, by filter and topic."""
+    """The retained values that were sent last, by topic."""
 
     def __init__(self) -> None:
-        self._sent: dict[tuple[str, str], _Sent] = {}
+        self._sent: dict[str, _Sent] = {}
 
     def is_behind(
         self, message: Message, filters: Mapping[str, Subscription], *, retain: bool = False
@@ -47,36 +45,33 @@ class LastSent:
         """
         if is_copy(message.source_partition):
             return self._is_copy_behind(message, filters[message.filter])
-        offset, is_behind, sent = message.source_offset, True, []
-        for filter in filters:
-            one = self._entry(filter, message.topic, message.source_partition)
-            is_behind &= offset <= one.floor
-            sent.append(one)
-        if not is_behind:
-            for one in sent:
-                one.live = max(one.live, offset)
-                if retain:
-                    one.retained = max(one.retained, offset)
-        return is_behind
+        if not retain and message.topic not in self._sent:
+            return False
+        sent, offset = self._entry(message.topic, message.source_partition), message.source_offset
+        if all(offset <= sent.floors.get(filter, -1) for filter in filters):
+            return True
+        if retain:
+            sent.retained = max(sent.retained, offset)
+        return False
 
     def _is_copy_behind(self, message: Message, subscription: Subscription) -> bool:
         copy = decode_copy(message.source_partition, message.source_offset, message.headers)
-        sent = self._entry(message.filter, message.topic, copy.partition)
-        if sent.floor > copy.offset:
+        may_race = copy.is_new and not subscription.is_newer_than(copy.partition, copy.offset)
+        if not may_race and message.topic not in self._sent:
+            return False  # a large read must not evict the topics that do race
+        sent = self._entry(message.topic, copy.partition)
+        if max(sent.retained, sent.floors.get(message.filter, -1)) > copy.offset:
             return True
-        if not copy.is_new:
-            return sent.retained > copy.offset  # [MQTT-3.8.4-4]
+        if may_race:
+            sent.floors[message.filter] = copy.offset
         # What the client received before it made this subscription does not replace the copy [MQTT-3.3.1-9].
-        if sent.live >= copy.offset and not subscription.is_newer_than(copy.partition, sent.live):
-            return True
-        sent.floor = copy.offset
-        return False
+        return may_race and sent.retained == copy.offset
 
-    def _entry(self, filter: str, topic: str, partition: int) -> _Sent:
-        sent = self._sent.pop((filter, topic), None)  # reinserted, so the least recently used comes first
+    def _entry(self, topic: str, partition: int) -> _Sent:
+        sent = self._sent.pop(topic, None)  # reinserted, so the least recently used comes first
         if sent is None or sent.partition != partition:
             sent = _Sent(partition)
-        self._sent[filter, topic] = sent
+        self._sent[topic] = sent
         if len(self._sent) > _REMEMBERED:
             del self._sent[next(iter(self._sent))]
         return sent

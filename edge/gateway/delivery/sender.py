@@ -5,17 +5,20 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 
 from contracts import publish_record
 from contracts.persisted_record import Message, packet_id
 from contracts.retained_record import is_copy
+from contracts.routed_record import Route
 from contracts.session_event import by_offset
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.last_sent import LastSent
-from edge.gateway.delivery.resumption import Resumption
+from edge.gateway.subscriptions.history import SubscriptionHistory
 from edge.gateway.subscriptions.local import FindSubscriptions, Subscription
 from edge.gateway.subscriptions.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
@@ -40,7 +43,6 @@ class Sender:
         log_name: str,
         counters: Counters,
         find: FindSubscriptions,
-        resumption: Resumption | None = None,
     ) -> None:
         """Prepare to send.
 
@@ -49,14 +51,12 @@ class Sender:
             log_name: The Kafka topic of the messages, for log lines.
             counters: The gateway's.
             find: Looks up the client's subscriptions that match a message.
-            resumption: The subscriptions for messages queued before this connection; None for the current ones.
         """
         self.connection = connection
         self.client_id = connection.client_id
         self._log_name = log_name
         self._counters = counters
         self._find = find
-        self._resumption = resumption
         self._newest = LastSent()
         self.reserved: set[int] = set()
         """Packet ids from PUBREC until PUBCOMP is durable. Until then, another node would repeat the PUBREL, and so
@@ -134,10 +134,8 @@ class Sender:
         if outcome is DeliveryOutcome.SENT:
             self._counters.deliveries += 1
             return True
-        if outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
-            self._counters.dropped_large += 1
-        elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
-            self._counters.dropped_expired += 1
+        if outcome is not None:
+            count_dropped(self._counters, outcome)
         return False
 
     def _try_to_send(
@@ -146,21 +144,26 @@ class Sender:
         # Each filter has its own copy of a retained message [MQTT-3.8.4-4].
         topic = None if is_copy(message.source_partition) else message.topic
         matching = self._find(topic, message.filter)
-        if self._resumption is not None:
-            matching = self._resumption.applicable(message.offset, matching)
         if not matching and is_group(message.filter):
             # No other member of the group will get it.
             matching = {message.filter: _UNSUBSCRIBED}
         if not matching and not was_sent:
+            self._counters.dropped_unsubscribed += 1
             return None
         record = publish_record.decode(message.topic.encode(), message.value, message.headers)
-        found = _merged(matching, message, record.client_id == self.client_id)
+        is_own = record.client_id == self.client_id
+        if (history := self.connection.history) is not None:
+            matching = _as_routed(history, message, matching, is_own, was_sent)
+        found = _merged(matching, message, is_own)
         if found is None and not was_sent:
+            self._counters.dropped_unsubscribed += bool(matching) and not is_own  # and has subscribed again
             return None
         subscription, identifiers = found or (_UNSUBSCRIBED, ())
         qos = min(record.qos, subscription.qos) or (record.qos if was_sent else 0)
         if not qos:
-            return None  # the basic downlink delivers it
+            if not (record.qos and is_group(message.filter)):
+                return None  # the basic downlink delivers it
+            qos = 1  # the dispatcher chose this path before the member lowered its QoS
         if is_uncertain and qos == 2 and self._uncertain_sent < self.window:
             # Any number of lost PUBACKs can precede an open exchange. If it were dropped, the client would keep its
             # packet id and ignore the next message with that id.
@@ -179,6 +182,24 @@ class Sender:
             dup=dup,
             now=now,
         )
+
+
+def _as_routed(
+    history: SubscriptionHistory,
+    message: Message,
+    current: Mapping[str, Subscription],
+    is_own: bool,
+    was_sent: bool,
+) -> Mapping[str, Subscription]:
+    """A replacement must neither drop nor alter the queued messages [MQTT-3.8.4-4]."""
+    # Neither has a position to go by. A copy has the QoS of the SUBSCRIBE that it answers.
+    if is_copy(message.source_partition) or (was_sent and is_group(message.filter)):
+        earlier = history.highest_qos(message.filter)
+        return {filter: replace(one, qos=max(one.qos, earlier)) for filter, one in current.items()}
+    if is_group(message.filter) or not history.covers(message.source_partition, message.source_offset):
+        return current
+    route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
+    return history.applicable(route, current, is_own=is_own, by_log=True)
 
 
 def _merged(

@@ -48,7 +48,7 @@ class Probes:
 class SeenOffsets(Protocol):
     """The offsets of `tbmq.msg.all` after which new subscriptions start."""
 
-    def see(self, partition: int, offset: int) -> None:
+    def published(self, partition: int, offset: int) -> None:
         """Note an offset that exists."""
 
 
@@ -64,7 +64,7 @@ class PublishPipeline:
         watchdog: StallWatchdog,
     ) -> None:
         self._session_events, self._spool = session_events, context.spool
-        self.ingress = Ingress(context, tracing, watchdog, offsets.see)
+        self.ingress = Ingress(context, tracing, watchdog, offsets.published)
         self.admission = Admission(self.ingress, context.counters)
         self.probes = Probes(context.link)
 

@@ -24,6 +24,7 @@ from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.sessions.connect_policy import ConnectPolicy
 from edge.gateway.sessions.wills import TriggeredWills, will_of
+from edge.gateway.subscriptions.history import SubscriptionHistory
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties
@@ -138,6 +139,8 @@ class Clients:
         handle.may_decline = answer.may_decline
         handle.sent = None if answer.is_sent_unknown or answer.sent else ()
         handle.is_persistent |= answer.session_present  # its queue is served even if the expiry is now 0
+        if answer.history is not None and answer.history.changes:
+            self._registry[handle].history = SubscriptionHistory(answer.history)
         self._delivery.resume(self._registry[handle], answer, partial(self._accept, handle))
 
     def rejected(self, answer: Rejected) -> None:
@@ -268,6 +271,7 @@ class Clients:
 
     def release(self, handle: SessionHandle, expiry: int | None) -> None:
         """Tell the owner that a connection has ended, and remove it. An `expiry` of None withdraws its CONNECT."""
+        history = self._registry[handle].history
         ended = Ended(
             self._node,
             self._context.incarnation,
@@ -278,6 +282,7 @@ class Clients:
             is_will_left=self._registry[handle].is_will_triggered,
             is_unfed=handle.sent is None,
             is_sent_partial=handle.is_sent_partial,
+            history=None if history is None else history.stored(),
         )
         self._send(handle, ended)
         self.remove(handle)

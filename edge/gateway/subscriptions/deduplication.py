@@ -20,16 +20,22 @@ class DeduplicationOffsets:
         self._taken: dict[str, dict[int, int]] = {}
         self._seen: dict[int, int] = {}
         self._routed: dict[int, int] = {}
+        self._published: dict[int, int] = {}
 
     def __len__(self) -> int:
         return len(self._taken)
 
     def see(self, partition: int, offset: int) -> None:
-        """Note an offset that exists: later subscriptions start after it."""
+        """Note an offset that the router has passed. Later subscriptions start after it."""
         if is_of_rule(partition):
             return
         if offset > self._seen.get(partition, -1):
             self._seen[partition] = offset
+
+    def published(self, partition: int, offset: int) -> None:
+        """The same for an offset that it may not have reached."""
+        if offset > self._published.get(partition, -1):
+            self._published[partition] = offset
 
     def routed(self, partition: int, offset: int) -> None:
         """Note a probe's answer. All earlier messages have arrived, so a replay with a newer table must add none."""
@@ -38,11 +44,15 @@ class DeduplicationOffsets:
 
     def seen(self, partition: int) -> int:
         """The highest known source offset, or -1."""
-        return self._seen.get(partition, -1)
+        return max(self._seen.get(partition, -1), self._published.get(partition, -1))
 
     def floors(self) -> tuple[int, ...]:
         """`seen` for each source partition, from 0."""
-        return tuple(map(self.seen, range(max(self._seen, default=-1) + 1)))
+        return tuple(map(self.seen, range(max((-1, *self._seen, *self._published)) + 1)))
+
+    def arrived(self) -> tuple[int, ...]:
+        """Like `floors`, but only as far as the router is known to have come."""
+        return tuple(self._seen.get(one, -1) for one in range(max(self._seen, default=-1) + 1))
 
     def take(self, partition: int, offset: int, filter: str) -> bool:
         """Whether a record for a held filter is new; if so, advance the filter's offset."""
@@ -57,7 +67,7 @@ class DeduplicationOffsets:
 
     def hold(self, filter: str) -> None:
         """The first local client holds this filter."""
-        self._taken[filter] = self._seen.copy()
+        self._taken[filter] = {one: self.seen(one) for one in self._seen.keys() | self._published.keys()}
 
     def forget(self, filter: str) -> None:
         """No local client holds this filter any more."""

@@ -10,6 +10,7 @@ to it, and the client would get that message neither live nor retained (I9).
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 from contracts.link.port import Link
 from contracts.link.publishing import GetPublishEnds, PublishEnds
@@ -32,17 +33,22 @@ class SubscriptionFloors:
         """An event that is set when the known offsets cover all earlier publishes; None if they do already."""
         if self._link.is_remote and self._next is None:
             self._next = asyncio.Event()
-            asyncio.get_running_loop().call_soon(self._ask, self._next)
+            asyncio.get_running_loop().call_soon(self._ask_next, self._next)
         return self._next
 
-    def _ask(self, refreshed: asyncio.Event) -> None:
+    def ask(self, done: Callable[[], None]) -> None:
+        """Call back when the known offsets cover all that is in `tbmq.msg.all` now."""
+
         def answered(answer: PublishEnds) -> None:
             self._see(answer)
-            refreshed.set()
+            done()
 
-        self._next = None
         self._link.ask(GetPublishEnds(), answered)
+
+    def _ask_next(self, refreshed: asyncio.Event) -> None:
+        self._next = None
+        self.ask(refreshed.set)
 
     def _see(self, answer: PublishEnds) -> None:
         for partition, end in enumerate(answer.ends):
-            self._offsets.see(partition, end - 1)
+            self._offsets.published(partition, end - 1)

@@ -6,11 +6,12 @@ A routed record names its filter, so delivery is one lookup. Finding all filters
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Generic, TypeVar
 
+from contracts import session_event
 from contracts.routed_record import is_of_rule, partition_at_source
 from contracts.shared_record import is_group
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
@@ -40,12 +41,43 @@ class Subscription:
     by_administrator: bool = False
     """Whether an administrator created it, which exempts it from authorization rules."""
 
+    @classmethod
+    def of(cls, one: session_event.Subscription) -> Subscription:
+        """The options of a session's subscription."""
+        return cls(
+            one.qos,
+            one.no_local,
+            one.retain_as_published,
+            one.subscription_id,
+            one.floors,
+            one.by_administrator,
+        )
+
+    def stored(self, filter: str) -> session_event.Subscription:
+        """The reverse of `of`."""
+        return session_event.Subscription(
+            filter,
+            self.qos,
+            self.no_local,
+            self.retain_as_published,
+            subscription_id=self.subscription_id,
+            floors=self.floors,
+            by_administrator=self.by_administrator,
+        )
+
     def is_newer_than(self, partition: int, offset: int) -> bool:
         """Whether the message at this position in `tbmq.msg.all` predates the subscription."""
         floors = self.floors
-        if partition < len(floors):
+        if partition < len(floors):  # saves a call for each delivery
             return offset <= floors[partition]
-        return is_of_rule(partition) and self.is_newer_than(partition_at_source(partition), offset)
+        return includes(floors, partition, offset)
+
+
+def includes(highest: Sequence[int], partition: int, offset: int) -> bool:
+    """Whether a message, or the input of a rule's message, is at or before its partition's offset."""
+    if is_of_rule(partition):
+        partition = partition_at_source(partition)
+    return partition < len(highest) and offset <= highest[partition]
 
 
 FindSubscriptions = Callable[[str | None, str], Mapping[str, Subscription]]
@@ -63,6 +95,7 @@ class LocalSubscriptions(Generic[Subscriber]):
         self._shapes: Counter[Shape] = Counter()
         self._matching: dict[str, tuple[str, ...]] = {}
         self._group_listeners: list[Callable[[Subscriber, str], None]] = []
+        self.additions = 0
 
     def __len__(self) -> int:
         return sum(map(len, self._by_filter.values()))
@@ -75,6 +108,7 @@ class LocalSubscriptions(Generic[Subscriber]):
             holders = self._by_filter[filter] = {}
             self._index(filter, 1)
         holders[subscriber] = subscription
+        self.additions += 1
         self._filters.setdefault(subscriber, set()).add(filter)
         return first
 
@@ -105,7 +139,7 @@ class LocalSubscriptions(Generic[Subscriber]):
         """A copy of one subscriber's filters."""
         return list(self._filters.get(subscriber, ()))
 
-    def view(self, subscriber: Subscriber) -> Container[str]:
+    def view(self, subscriber: Subscriber) -> Collection[str]:
         """One subscriber's filters without copying them; valid until they change."""
         return self._filters.get(subscriber, ())
 

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
 
-from contracts import session_event
 from contracts.link.subscriptions import RemoveLeftovers
 from contracts.session_event import Granted
 from contracts.shared_record import is_group
@@ -21,16 +20,18 @@ from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
+from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from sluicemq.formats.topics import is_exclusive
+from sluicemq.kafka.timeouts import round_trip
 from telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]
@@ -60,7 +61,10 @@ class NodeSubscriptions:
         )
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
-        self._packets = PacketHandler(self._queues, registry, writer, self._exclusive, denied, self._floors)
+        self._transitions = Transitions(registry, writer, self._floors, round_trip(config.connection))
+        self._packets = PacketHandler(
+            self._queues, registry, writer, self._exclusive, denied, self._floors, self._transitions
+        )
         self._contradictions = SubscriptionChecker(link, connections, local, self._renew)
 
     async def remove_leftovers(self) -> None:
@@ -134,6 +138,7 @@ class NodeSubscriptions:
 
         pending = PendingWrites(partial(self._writer.when_written, connection.client_id, done))
         self._in_batches(connection, list(stored), restore, pending.add())
+        self._transitions.resume(connection, pending.add())
         self.drop_unauthorized(connection, pending.done)
 
     def leave(self, connection: Connection, is_persistent: bool, done: Done) -> None:
@@ -150,7 +155,7 @@ class NodeSubscriptions:
                 if not is_persistent:
                     self._writer.delete(connection, filter, writes.expect())
                 elif is_group(filter) and not is_application_share(connection, filter):
-                    self._writer.put(connection, _stored_form(filter, held), writes.expect(), online=False)
+                    self._writer.put(connection, held.stored(filter), writes.expect(), online=False)
 
         self._registry.retained.left(connection)
         self._queues.abandon_acknowledgements(connection)
@@ -172,7 +177,7 @@ class NodeSubscriptions:
         if is_exclusive(filter):
             self._exclusive.claim_again(connection, filter)
         else:
-            self._writer.put(connection, _stored_form(filter, held))
+            self._writer.put(connection, held.stored(filter))
 
     def _revoke(self, connection: Connection, filter: str) -> None:
         self._in_batches(connection, [filter], partial(self._packets.revoke, connection), lambda: None)
@@ -200,9 +205,3 @@ class NodeSubscriptions:
         for span in slices(filters):
             self._queues.put(connection, handle, filters[span], filters[span])
         self._queues.then(connection, batches.done)
-
-
-def _stored_form(filter: str, held: Subscription) -> session_event.Subscription:
-    return session_event.Subscription(
-        filter, held.qos, held.no_local, held.retain_as_published, subscription_id=held.subscription_id
-    )

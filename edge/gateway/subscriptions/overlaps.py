@@ -65,7 +65,7 @@ class Overlaps(Generic[Subscriber]):
     ) -> None:
         self._local = local
         self._client_id_of = client_id_of
-        self._newest: dict[int, tuple[int, dict[str, Sequence[Subscription]]]] = {}
+        self._newest: dict[int, tuple[int, dict[str, Sequence[Subscription]], int]] = {}
 
     def take(self, route: Route) -> dict[str, Sequence[Subscription]]:
         """Look up a record that is new for its filter.
@@ -73,17 +73,26 @@ class Overlaps(Generic[Subscriber]):
         Returns:
             Client id → matching subscriptions, for clients with several. The caller sets () once it has delivered.
         """
+        newest = self._newest.get(route.partition)
+        if newest is not None and route.offset == newest[0]:
+            if newest[2] != self._local.additions:
+                self._skip_resumed(route, newest[1])
+            return newest[1]  # even if the filter of an earlier record is gone by now
         filters = self._local.matching(route.topic)
         if len(filters) < 2:
             return {}
-        newest = self._newest.get(route.partition)
-        if newest is not None and route.offset == newest[0]:
-            return newest[1]
         several = self._several([self._local.holders(filter) for filter in filters])
         if newest is not None and route.offset < newest[0]:
             return dict.fromkeys(several, _SERVED)
-        self._newest[route.partition] = route.offset, several
+        self._newest[route.partition] = route.offset, several, self._local.additions
         return several
+
+    def _skip_resumed(self, route: Route, several: dict[str, Sequence[Subscription]]) -> None:
+        """A session that resumed between two records of a message would get it with each of the rest."""
+        by_filter = [self._local.holders(filter) for filter in self._local.matching(route.topic)]
+        for client_id, matching in self._several(by_filter).items():
+            if sum(not one.is_newer_than(route.partition, route.offset) for one in matching) > 1:
+                several.setdefault(client_id, _SERVED)
 
     def _several(
         self, by_filter: list[Mapping[Subscriber, Subscription]]

@@ -8,7 +8,8 @@ messages of earlier parts precede the SUBACK, as section 3.8.4 permits.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
@@ -23,12 +24,13 @@ from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.reading import FilterLookup
 from edge.gateway.subscriptions.retained.service import PendingPacket
+from edge.gateway.subscriptions.transitions import Transitions
 from edge.gateway.subscriptions.work_queue import Blocking, Done, WorkQueues, slices
 from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE, ReasonCode
 from edge.mqtt.states import State
-from sluicemq.formats.topics import is_exclusive
+from sluicemq.formats.topics import is_exclusive, parse_exclusive
 
 Answer = Callable[[list[int]], None]
 """Receives a packet's reason codes."""
@@ -79,6 +81,7 @@ class PacketHandler:
         exclusive: Exclusive,
         denied: DeniedFilters,
         floors: SubscriptionFloors,
+        transitions: Transitions,
     ) -> None:
         self._queues = queues
         self._registry = registry
@@ -87,6 +90,7 @@ class PacketHandler:
         self._exclusive = exclusive
         self._denied = denied
         self._floors = floors
+        self._transitions = transitions
 
     def subscribe(
         self,
@@ -118,17 +122,19 @@ class PacketHandler:
 
     def revoke(self, connection: Connection, filters: Iterable[str], writes: PendingWrites) -> None:
         """End at most a batch of subscriptions at once, without notifying the client."""
-        removed = [one for filter in filters for one in self._remove(connection, filter)]
-        for filter in removed:
-            self._writer.delete(connection, filter, writes.expect())
-        self._writer.report_removed(connection, removed, writes.expect)
+        filters = list(filters)
+        with self._changing(connection, filters, writes.add()) as removals:
+            removed = [one for filter in filters for one in self._remove(connection, filter)]
+            for filter in removed:
+                self._writer.delete(connection, filter, removals.expect())
+            self._writer.report_removed(connection, removed, removals.expect)
 
     def _subscribe(self, connection: Connection, parts: list[_Part], done: Done) -> Blocking:
         for part in parts:
             if not part.request.by_administrator:
                 asked = part.request.filters[part.span]
                 part.reject({**self._denied.among(asked), **unauthorized(connection, asked)})
-        filters = [filter for part in parts for _, filter in part.accepted()]
+        filters = _accepted(parts)
         groups = [filter for filter in filters if is_application_share(connection, filter)]
         claims = [filter for filter in filters if is_exclusive(filter)]
         awaited = {known for part in parts if (known := part.request.floors_known) and not known.is_set()}
@@ -156,15 +162,15 @@ class PacketHandler:
                 for part in parts:
                     part.fail()
 
-        begun, writes = self._begin(connection, parts, done)
+        begun, written = self._begin(connection, parts, done)
         floors = self._registry.offsets.floors()
         added = []
-        for part, pending in begun:
-            for position, _ in part.accepted():
-                added.append(self._add(pending, part.request, position, floors, writes))
-            self._retained.asked(pending)
-        self._writer.report_added(connection, added, partial(writes.expect, reported))
-        writes.done()
+        with self._changing(connection, _accepted(parts), written) as writes:
+            for part, pending in begun:
+                for position, _ in part.accepted():
+                    added.append(self._add(pending, part.request, position, floors, writes))
+                self._retained.asked(pending)
+            self._writer.report_added(connection, added, partial(writes.expect, reported))
 
     def _needs_floors(self, connection: Connection, filters: Iterable[str]) -> bool:
         """Not for a filter that another client here holds: its messages keep the offsets current.
@@ -207,20 +213,20 @@ class PacketHandler:
         return subscription
 
     def _unsubscribe(self, connection: Connection, parts: list[_Part], done: Done) -> None:
-        begun, writes = self._begin(connection, parts, done)
+        begun, written = self._begin(connection, parts, done)
         removed = []
-        for part, pending in begun:
-            for position, filter in part.accepted():
-                ended = self._remove(connection, filter)
-                if not ended:
-                    part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
-                for one in ended:
-                    durable = writes.expect(partial(self._written, part.request, position, None))
-                    self._writer.delete(connection, one, durable)
-                removed += ended
-            self._retained.asked(pending)
-        self._writer.report_removed(connection, removed, writes.expect)
-        writes.done()
+        with self._changing(connection, _accepted(parts), written) as writes:
+            for part, pending in begun:
+                for position, filter in part.accepted():
+                    ended = self._remove(connection, filter)
+                    if not ended:
+                        part.request.reasons[position] = ReasonCode.NO_SUBSCRIPTION_EXISTED
+                    for one in ended:
+                        durable = writes.expect(partial(self._written, part.request, position, None))
+                        self._writer.delete(connection, one, durable)
+                    removed += ended
+                self._retained.asked(pending)
+            self._writer.report_removed(connection, removed, writes.expect)
 
     def _remove(self, connection: Connection, filter: str) -> list[str]:
         """Remove a filter and its exclusive claim from memory; returns those that were held."""
@@ -232,7 +238,7 @@ class PacketHandler:
 
     def _begin(
         self, connection: Connection, parts: list[_Part], done: Done
-    ) -> tuple[list[tuple[_Part, PendingPacket]], PendingWrites]:
+    ) -> tuple[list[tuple[_Part, PendingPacket]], Done]:
         """Reserve each part's place in the order of acknowledgements, which `RetainedDelivery` keeps."""
         if connection.is_fenced:  # the session may already belong to another gateway (I7)
             for part in parts:
@@ -249,13 +255,29 @@ class PacketHandler:
             for part, pending in begun:
                 self._retained.durable(pending, part.request.reasons, partial(acknowledge, part))
 
-        return begun, PendingWrites(written)
+        return begun, written
+
+    @contextmanager
+    def _changing(
+        self, connection: Connection, filters: Iterable[str], done: Done
+    ) -> Iterator[PendingWrites]:
+        """For a block that changes these filters. Calls back once the change applies to all later publishes."""
+        plain = (parse_exclusive(filter) or filter for filter in filters)
+        before = {filter: self._registry.get(connection, filter) for filter in plain}
+        writes = PendingWrites(lambda: finish(done))
+        yield writes
+        finish: Callable[[Done], None] = self._transitions.begin(connection, before)
+        writes.done()
 
     def _written(self, request: _Request, position: int, lookup: FilterLookup | None, result: Result) -> None:
         if result.error is not None:
             request.reasons[position] = ReasonCode.UNSPECIFIED_ERROR
         elif lookup is not None:
             self._retained.placed(lookup, result)
+
+
+def _accepted(parts: Iterable[_Part]) -> list[str]:
+    return [filter for part in parts for _, filter in part.accepted()]
 
 
 def unauthorized(connection: Connection, filters: Iterable[str]) -> Mapping[str, int]:

@@ -35,15 +35,7 @@ class Registry:
 
     def add(self, connection: Connection, wanted: session_event.Subscription) -> None:
         """Start delivering a filter, or replace its options."""
-        options = Subscription(
-            wanted.qos,
-            wanted.no_local,
-            wanted.retain_as_published,
-            wanted.subscription_id,
-            wanted.floors,
-            wanted.by_administrator,
-        )
-        if self.local.add(connection, wanted.filter, options):
+        if self.local.add(connection, wanted.filter, Subscription.of(wanted)):
             self.offsets.hold(wanted.filter)
         if is_application_share(connection, wanted.filter):
             self.shares.join(connection, wanted.filter, wanted.qos)

@@ -13,6 +13,7 @@ from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, NODE_KI
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.pending_records import PendingRecords
 from edge.gateway.connections.session_events import SessionEvents
+from edge.mqtt.states import State
 from sluicemq.formats.topics import is_exclusive
 
 
@@ -62,6 +63,7 @@ class SubscriptionWriter:
     def __init__(self, node: str, link: Link, events: SessionEvents) -> None:
         self._node, self._link, self._events = node, link, events
         self._in_flight = PendingRecords()
+        self._awaiting_history: dict[Connection, list[Callable[[], None]]] = {}
 
     def put(
         self,
@@ -87,6 +89,13 @@ class SubscriptionWriter:
             for portion in portions_of(tuple(added)):
                 self._report(connection, Subscribed(self._node, connection.id, portion), expect())
 
+    def report_history(self, connection: Connection, done: Callable[[], None] = lambda: None) -> None:
+        """Give the owner a session's history, in case this node is lost. A connection's end brings it anyway."""
+        if connection in self._awaiting_history:  # each event has all of it, so one at a time will do
+            self._awaiting_history[connection].append(done)
+        else:
+            self._send_history(connection, [done])
+
     def report_claim(self, connection: Connection, claim: Subscription, done: Done) -> None:
         """Notify the owner of an exclusive filter, which it tracks even for a clean session."""
         self._report(connection, Subscribed(self._node, connection.id, (claim,)), done)
@@ -101,6 +110,21 @@ class SubscriptionWriter:
     def when_written(self, client_id: str, written: Callable[[], None]) -> None:
         """Call back once none of a client's subscription records is in flight."""
         self._in_flight.when_none(client_id, written)
+
+    def _send_history(self, connection: Connection, callbacks: list[Callable[[], None]]) -> None:
+        def written(_: Result) -> None:
+            if later := self._awaiting_history.pop(connection):
+                self._send_history(connection, later)
+            for callback in callbacks:
+                callback()
+
+        self._awaiting_history[connection] = []
+        if connection.history is None or connection.core.state is State.CLOSED:
+            written(Result())
+        else:
+            self._report(
+                connection, Subscribed(self._node, connection.id, (), connection.history.stored()), written
+            )
 
     def _report(self, connection: Connection, event: SessionEvent, done: Done) -> None:
         self._events.send(connection.client_id, event, partial(_written, connection, done))

@@ -15,22 +15,14 @@ from typing import NamedTuple
 from identity.answers import Rules
 from identity.credentials import ANONYMOUS
 from identity.errors import InvalidError
-from identity.filter_rules import (
-    DENY,
-    FILTER,
-    PLACEHOLDER,
-    WITHHOLD,
-    check_filter,
-    covers,
-    overlaps,
-    split_rule,
-)
+from identity.filter_rules import DENY, FILTER, PLACEHOLDER, WITHHOLD, check_filter, split_rule
 from identity.imports.csv_rows import Lines
 from identity.imports.disk_collections import DiskDict
 from identity.imports.mosquitto.lines import read_lines
 from identity.patterns import CLIENT_ID, USERNAME
 from identity.rule_mistakes import Verbatim
 from identity.rules import MAX_PATTERNS
+from sluicemq.formats.topics import covers, overlaps
 
 _ACCESS = ("read", "write", "readwrite", "deny")
 _PLACEHOLDERS = {"%c": CLIENT_ID, "%u": USERNAME}

@@ -82,9 +82,13 @@ class FakeCoordinator:
     def retain(self, topic, offset, payload=None, read=(1 << 30,), **fields):
         """Append a record to the log. The payload defaults to the offset of its publish."""
         value = b"%d" % offset if payload is None else payload
-        record = RetainedRecord(PublishRecord(topic, value, "p", **{"qos": 1} | fields), 0, offset, read)
-        headers = retained_record.encode_headers(record)
-        self._take([Message("retained", 0, len(self.log), topic.encode(), value or None, headers)])
+        self.append(RetainedRecord(PublishRecord(topic, value, "p", **{"qos": 1} | fields), 0, offset, read))
+
+    def append(self, record):
+        key, value = record.topic.encode(), record.record.payload or None
+        self._take(
+            [Message("retained", 0, len(self.log), key, value, retained_record.encode_headers(record))]
+        )
 
     def _take(self, records):
         self.log += records

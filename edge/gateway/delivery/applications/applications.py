@@ -16,7 +16,6 @@ from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Sta
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.applications.readers import Readers
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.local import LocalSubscriptions
@@ -77,10 +76,7 @@ class Applications(Feeds[ApplicationFeed]):
     def attach(self, connection: Connection, start: Start) -> None:
         """Start delivering, just before CONNACK."""
         topic = self._topics.application(connection.client_id)
-        resumption = Resumption(self._local, connection, start.replay_end)
-        sender = Sender(
-            connection, topic, self._counters, partial(self._local.counting, connection), resumption
-        )
+        sender = Sender(connection, topic, self._counters, partial(self._local.counting, connection))
         hold = partial(self._readers.hold, topic)
         requeuing = self._requeuing(connection, lambda messages: feed.declined(messages))
         feed: ApplicationFeed = ApplicationFeed(

@@ -16,7 +16,6 @@ from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.feeds import Feeds
-from edge.gateway.delivery.resumption import Resumption
 from edge.gateway.delivery.sender import Sender
 from edge.gateway.subscriptions.local import LocalSubscriptions
 
@@ -68,11 +67,8 @@ class Devices(Feeds[Feed]):
     def attach(self, connection: Connection, sent: Collection[int] | None = ()) -> None:
         """Start delivering. `sent` has the offsets that earlier connections sent, or is None if they are unknown."""
         buffer = self._buffers[connection]
-        resumption = Resumption(self._local, connection, buffer.position or 0)
-        sender = Sender(
-            connection, self._topic, self._counters, partial(self._local.counting, connection), resumption
-        )
         requeuing = self._requeuing(connection, partial(self._declined, connection, buffer))
+        sender = Sender(connection, self._topic, self._counters, partial(self._local.counting, connection))
         feed = Feed(sender, buffer, self._acknowledgements, self._streams.replenish, sent, requeuing)
         self._feeds[connection] = feed
         connection.feed, handle = feed, connection.handle

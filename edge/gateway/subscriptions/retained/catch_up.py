@@ -12,8 +12,7 @@ from dataclasses import dataclass
 
 from contracts.link.messages import CoordinatorChanged
 from contracts.link.port import Link
-from contracts.link.retained import RetainedMissed, Snapshot, filter_weight
-from edge.gateway.connections.connection import Connection
+from contracts.link.retained import ReadRetained, RetainedMissed, Snapshot, filter_weight
 from edge.gateway.subscriptions.retained.reading import FilterLookup
 
 _REMEMBERED = 20_000  # subscriptions, as at the coordinator
@@ -24,6 +23,7 @@ _RACE_SECONDS = 120.0  # the longest that a publish is assumed to take from its 
 class Watch:
     """The new subscriptions of one read."""
 
+    query: ReadRetained
     lookups: Sequence[FilterLookup]
     first_read_at: float | None
     snapshot: Snapshot | None = None
@@ -34,7 +34,7 @@ class Watch:
 class CatchUp:
     """The latest reads for new subscriptions."""
 
-    def __init__(self, link: Link, read_again: Callable[[Connection, Watch], None]) -> None:
+    def __init__(self, link: Link, read_again: Callable[[Watch], None]) -> None:
         self._read_again = read_again
         self._watches: OrderedDict[int, Watch] = OrderedDict()
         self._weight = 0
@@ -43,10 +43,10 @@ class CatchUp:
         link.listen(RetainedMissed, self._missed)
         link.listen(CoordinatorChanged, self._coordinator_changed)
 
-    def opened(self, read_id: int, lookups: Sequence[FilterLookup], previous: Watch | None) -> None:
+    def opened(self, query: ReadRetained, lookups: Sequence[FilterLookup], previous: Watch | None) -> None:
         """A read was requested; `previous` is the one that it catches up with."""
         if new := [lookup for lookup in lookups if lookup.created_at is not None]:
-            self._watches[read_id] = Watch(new, previous.first_read_at if previous else None)
+            self._watches[query.read_id] = Watch(query, new, previous.first_read_at if previous else None)
             self._weight += _weight(new)
         while self._weight > _REMEMBERED:
             self._pop(next(iter(self._watches)))
@@ -76,10 +76,7 @@ class CatchUp:
             watch.has_missed = True
             return
         self._pop(read_id)
-        for lookup in watch.lookups:
-            if lookup.holder.connection is not None:
-                self._read_again(lookup.holder.connection, watch)
-                return
+        self._read_again(watch)
 
     def _is_old(self, watch: Watch) -> bool:
         return watch.first_read_at is not None and self._answered_at - watch.first_read_at > _RACE_SECONDS

@@ -6,11 +6,13 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from itertools import islice
 
 from contracts.link.retained import RetainedCopy
 from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from edge.gateway.connections.connection import Connection
+from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import Decision, Kind
@@ -105,8 +107,20 @@ class Copies:
         if subscription is None or lookup.holder.connection is None or connection.core.withholds(copy.topic):
             return True
         kind, position = reading.kind(lookup), (copy.partition, copy.offset)
+        others = {}
+        if len(self._local.view(connection)) > 1:
+            matching = self._local.counting(connection, copy.topic, lookup.filter)
+            others = {name: one for name, one in matching.items() if name not in reading.new_filters}
+            others.pop(lookup.filter, None)
         decision = self._order.decide(
-            kind, connection, lookup.since, lookup.filter, copy.topic, *position, subscription.is_newer_than
+            kind,
+            connection,
+            lookup.since,
+            lookup.filter,
+            copy.topic,
+            *position,
+            subscription.is_newer_than,
+            others,
         )
         if decision is Decision.WAIT:
             self._awaits_downlink = True
@@ -122,8 +136,9 @@ class Copies:
             if not connection.outflow.is_open:
                 return False
             connection.outflow.passed()
-        if self._deliver(subscription, copy, qos) and kind is Kind.NEW:
-            self._order.sent(connection, lookup.filter, copy.topic, *position)
+        send, held = partial(self._deliver, subscription, copy, qos), connection.held_messages
+        if ((held and held.hold_copy(copy.topic, copy.offset, send)) or send()) and kind is Kind.NEW:
+            self._order.sent(connection, copy.topic, *position)
         return True
 
     def _deliver(self, subscription: Subscription, copy: RetainedCopy, qos: int) -> bool:
@@ -143,10 +158,8 @@ class Copies:
             self._counters.poison_records += 1
             log.warning("Skipping the retained message of %r: %s", copy.topic[:80], error)
             return False
-        if outcome is DeliveryOutcome.SENT:
-            self._counters.retained_copies += 1
-        elif outcome is DeliveryOutcome.DROPPED_TOO_LARGE:
-            self._counters.dropped_large += 1
-        elif outcome is DeliveryOutcome.DROPPED_EXPIRED:
-            self._counters.dropped_expired += 1
-        return outcome is DeliveryOutcome.SENT
+        if outcome not in (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED):
+            count_dropped(self._counters, outcome)
+            return False
+        self._counters.retained_copies += 1
+        return True

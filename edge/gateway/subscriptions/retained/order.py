@@ -1,11 +1,12 @@
 """Keeps a topic's retained copies and live messages from going backwards (I9). No I/O.
 
 Both are compared by their position in `tbmq.msg.all`. The downlink delivers in that order, but a copy can be ahead of
-it or behind it. For one subscriber and filter:
+it or behind it. For one subscriber:
 
-* A copy is skipped if a newer live message has arrived since the SUBSCRIBE, or a newer retained one before it.
+* A copy is skipped only if the subscriber got its successor live. A message without RETAIN replaces nothing
+  [MQTT-3.3.1-8]; `HeldMessages` keeps it behind the copy.
 * After a copy for a new subscription, live messages that are not newer are dropped: they predate the SUBACK.
-* A copy for an existing subscription waits until the downlink has passed it, because no live message may be lost.
+* If an existing subscription matches, a copy waits until the downlink has passed it: no live message may be lost.
 """
 
 from __future__ import annotations
@@ -19,11 +20,13 @@ from functools import partial
 from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
+from edge.gateway.subscriptions.local import Subscription
+
 Subscriber = TypeVar("Subscriber")
 Held = TypeVar("Held")
 
 _REMEMBERED = 10_000
-"""(filter, topic) pairs whose newest live message is remembered, plus one per retained message."""
+"""(filter, topic) pairs whose newest live message with RETAIN is remembered, plus one per retained message."""
 
 
 class Kind(Enum):
@@ -52,8 +55,6 @@ class _Live:
     partition: int
     offset: int
     tick: int
-    retained: int = -1
-    """The offset of the newest one with RETAIN; -1 if unknown."""
 
 
 class _Pin:
@@ -61,22 +62,24 @@ class _Pin:
 
 
 class LiveOrder(Generic[Subscriber]):
-    """Tracks the downlink's progress and its latest messages."""
+    """Tracks the downlink's progress and its latest messages with RETAIN."""
 
-    def __init__(self) -> None:
+    def __init__(self, published: Callable[[int, int], None] = lambda _partition, _offset: None) -> None:
+        """`published` gets the position of each copy that is ahead, so that later subscriptions start after it."""
+        self._published = published
         self._capacity = _REMEMBERED
         self._pins: WeakValueDictionary[tuple[str, str], _Pin] = WeakValueDictionary()
         self._reached: dict[int, int] = {}
         self._tick = 0
         self._live: OrderedDict[tuple[str, str], _Live] = OrderedDict()  # by filter and topic
-        self._floors: dict[tuple[Subscriber, str], dict[str, tuple[int, int]]] = {}
+        self._floors: dict[Subscriber, dict[str, tuple[int, int]]] = {}
         self._waiting: dict[int, list[tuple[int, int, Callable[[], None]]]] = {}  # heaps, by partition
         self._asking: dict[tuple[int, int], list[Callable[[], None]]] = {}  # by position
         self._number = 0
 
     @property
     def floors(self) -> int:
-        """How many subscriptions have a copy that is ahead of the downlink."""
+        """How many subscribers have a copy that is ahead of the downlink."""
         return len(self._floors)
 
     def now(self) -> int:
@@ -111,21 +114,14 @@ class LiveOrder(Generic[Subscriber]):
         holders: Mapping[Subscriber, Held],
     ) -> Mapping[Subscriber, Held]:
         """Record a live message that is no duplicate; returns the filter's holders that should get it."""
-        self._tick += 1
-        key = filter, topic
-        live = self._live.get(key)
-        if live is None:
-            live = self._live[key] = _Live(partition, offset, self._tick)
-        else:
-            live.partition, live.offset, live.tick = partition, offset, self._tick
-            self._live.move_to_end(key)
         if is_retained:
-            live.retained = offset
-        if len(self._live) > self._capacity:
-            oldest, evicted = self._live.popitem(last=False)
-            if (pin := self._pins.get(oldest)) is not None:
-                pin.evicted = evicted
-        return self._above_floors(holders, filter, topic, partition, offset) if self._floors else holders
+            self._live[filter, topic] = _Live(partition, offset, self.now())
+            self._live.move_to_end((filter, topic))
+            if len(self._live) > self._capacity:
+                oldest, evicted = self._live.popitem(last=False)
+                if (pin := self._pins.get(oldest)) is not None:
+                    pin.evicted = evicted
+        return self._above_floors(holders, topic, partition, offset) if self._floors else holders
 
     def delivered(self, partition: int, offset: int) -> None:
         """An admitted message was delivered; copies of it can follow."""
@@ -133,16 +129,16 @@ class LiveOrder(Generic[Subscriber]):
             self._ask_again(partition, offset)
 
     def _above_floors(
-        self, holders: Mapping[Subscriber, Held], filter: str, topic: str, partition: int, offset: int
+        self, holders: Mapping[Subscriber, Held], topic: str, partition: int, offset: int
     ) -> Mapping[Subscriber, Held]:
         return {
             subscriber: held
             for subscriber, held in holders.items()
-            if not self._is_below(subscriber, filter, topic, partition, offset)
+            if not self._is_below(subscriber, topic, partition, offset)
         }
 
-    def _is_below(self, subscriber: Subscriber, filter: str, topic: str, partition: int, offset: int) -> bool:
-        floor = self._floors.get((subscriber, filter), {}).get(topic)
+    def _is_below(self, subscriber: Subscriber, topic: str, partition: int, offset: int) -> bool:
+        floor = self._floors.get(subscriber, {}).get(topic)
         return floor is not None and floor[0] == partition and offset <= floor[1]
 
     def decide(
@@ -155,6 +151,7 @@ class LiveOrder(Generic[Subscriber]):
         partition: int,
         offset: int,
         predates: Callable[[int, int], bool] = lambda _partition, _offset: False,
+        others: Mapping[str, Subscription] | None = None,
     ) -> Decision:
         """What to do with a copy.
 
@@ -167,21 +164,29 @@ class LiveOrder(Generic[Subscriber]):
             partition: Where it was published.
             offset: Its offset there.
             predates: Whether a partition and offset predate the subscription, which did not receive that message.
+            others: The subscriber's other subscriptions that match the topic.
         """
+        must_follow_downlink = kind is not Kind.NEW
+        for name, other in (others or {}).items():
+            live = self._live.get((name, topic))
+            if (
+                live
+                and live.partition == partition
+                and live.offset > offset
+                and not other.is_newer_than(partition, live.offset)
+            ):
+                return Decision.SKIP
+            must_follow_downlink |= not other.is_newer_than(partition, offset)
         live = self._live.get((filter, topic))
         if live is None and (pin := self._pins.get((filter, topic))) is not None:
             live = pin.evicted
         if live is not None and live.partition == partition and not predates(partition, live.offset):
-            if kind is Kind.AGAIN and live.retained > offset:
-                return Decision.SKIP
-            if live.tick > since and live.offset > offset:
-                return Decision.SKIP
-            if live.offset == offset and kind is Kind.AGAIN:
+            if kind is Kind.AGAIN and live.offset == offset:
                 return Decision.SEND
-            if live.offset == offset and live.tick > since:
+            if live.offset >= offset and (kind is Kind.AGAIN or live.tick > since):
                 return Decision.SKIP
         has_passed = self._reached.get(partition, -1) > offset
-        if kind is Kind.NEW or has_passed or self._is_below(subscriber, filter, topic, partition, offset):
+        if not must_follow_downlink or has_passed or self._is_below(subscriber, topic, partition, offset):
             return Decision.SEND
         return Decision.WAIT
 
@@ -200,20 +205,22 @@ class LiveOrder(Generic[Subscriber]):
         self._number += 1
         heapq.heappush(self._waiting.setdefault(partition, []), (offset, self._number, passed))
 
-    def sent(self, subscriber: Subscriber, filter: str, topic: str, partition: int, offset: int) -> None:
+    def sent(self, subscriber: Subscriber, topic: str, partition: int, offset: int) -> None:
         """A new subscription got a copy, and must not get live messages up to its position."""
         if self._reached.get(partition, -1) > offset:
             return
-        self._floors.setdefault((subscriber, filter), {})[topic] = partition, offset
-        self._when_passed(partition, offset, partial(self._lift, subscriber, filter, topic, offset))
+        self._published(partition, offset)
+        floors = self._floors.setdefault(subscriber, {})
+        floors[topic] = max(floors.get(topic, (partition, offset)), (partition, offset))
+        self._when_passed(partition, offset, partial(self._lift, subscriber, topic, offset))
 
-    def forget(self, subscriber: Subscriber, filter: str) -> None:
-        """A subscription has ended."""
-        self._floors.pop((subscriber, filter), None)
+    def forget(self, subscriber: Subscriber) -> None:
+        """A connection has ended."""
+        self._floors.pop(subscriber, None)
 
-    def _lift(self, subscriber: Subscriber, filter: str, topic: str, offset: int) -> None:
-        floors = self._floors.get((subscriber, filter), {})
+    def _lift(self, subscriber: Subscriber, topic: str, offset: int) -> None:
+        floors = self._floors.get(subscriber, {})
         if topic in floors and floors[topic][1] <= offset:
             del floors[topic]
             if not floors:
-                del self._floors[subscriber, filter]
+                del self._floors[subscriber]

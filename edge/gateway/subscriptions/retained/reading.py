@@ -36,6 +36,8 @@ class Holder:
 
     connection: Connection | None
     """None once it has ended, even if the client subscribes to the filter again."""
+    is_offline: bool = False
+    """Whether only the connection has ended, and a persistent session keeps the subscription."""
 
 
 @dataclass(slots=True, eq=False)
@@ -50,6 +52,19 @@ class FilterLookup:
     """When live delivery began (`LiveOrder.now`)."""
     created_at: tuple[int, int] | None
     """As in `RetainedFilter`."""
+
+    def finish(self) -> None:
+        """No more copies follow, so the live messages can."""
+        if self.holder.connection is not None:
+            release_held(self.holder.connection, self.filter, self)
+
+
+def release_held(connection: Connection, filter: str, lookup: FilterLookup | None = None) -> None:
+    """Send the live messages that wait for one lookup of a filter, or for any."""
+    if (held := connection.held_messages) is not None:
+        held.end(filter, lookup)
+        if not held.is_needed:
+            connection.held_messages = None
 
 
 class Paging:
@@ -87,6 +102,9 @@ class Reading:
             backlog: How many earlier reads the connection has not consumed.
         """
         self.id, self.lookups = query.read_id, lookups
+        is_first = query.missed_since is None
+        self.new_filters = {one.filter for one in lookups if is_first and one.created_at is not None}
+        """They began together, so none of them needs a message from before the read."""
         self.snapshot: Snapshot | None = None
         """Set by the first page."""
         self.queued_end = 0
@@ -139,6 +157,8 @@ class Reading:
         """Release the read, finished or not. Call it once."""
         self._paging.open_reads -= 1
         self._copies.clear()
+        for lookup in self.lookups if self._query.missed_since is None else ():
+            lookup.finish()
         if self._has_more:
             self._has_more = False
             self._paging.link.send(CancelRetainedRead(self.id))

@@ -12,16 +12,25 @@ from dataclasses import dataclass, field
 from functools import partial
 from weakref import WeakValueDictionary
 
+from msgspec.structs import replace
+
 from contracts.link.port import Link, Result
-from contracts.link.retained import PrepareRetainedRead, ReadRetained, RetainedFilter
+from contracts.link.retained import (
+    CancelRetainedRead,
+    PrepareRetainedRead,
+    ReadRetained,
+    RetainedFilter,
+    RetainedPage,
+)
 from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
 from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.catch_up import CatchUp, Watch
 from edge.gateway.subscriptions.retained.copies import Copies
+from edge.gateway.subscriptions.retained.held import HeldMessages
 from edge.gateway.subscriptions.retained.order import LiveOrder
-from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading
+from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
 from edge.mqtt import packets
 from edge.mqtt.reason_codes import FAILURE
 from edge.mqtt.states import State
@@ -54,9 +63,10 @@ class RetainedDelivery:
         local: LocalSubscriptions[Connection],
         counters: Counters,
         request_probe: Callable[[], None],
+        published: Callable[[int, int], None],
     ) -> None:
-        """`request_probe` makes an idle downlink report its progress to `order`."""
-        self.order: LiveOrder[Connection] = LiveOrder()
+        """`request_probe` makes an idle downlink report its progress to `order`, which calls `published`."""
+        self.order: LiveOrder[Connection] = LiveOrder(published)
         self._link, self._local, self._counters, self._request_probe = link, local, counters, request_probe
         self._paging = Paging(link, self.order)
         self._catch_up = CatchUp(link, self._read_again)
@@ -88,6 +98,10 @@ class RetainedDelivery:
             position, wanted.filter, holder, self.order.now(), _UNKNOWN_POSITION if is_new else None
         )
         pending.lookups.append(lookup)
+        if is_new:
+            connection = pending.connection
+            connection.held_messages = connection.held_messages or HeldMessages(connection.core.limits)
+            connection.held_messages.begin(wanted.filter, lookup)
         return lookup
 
     def asked(self, pending: PendingPacket) -> None:
@@ -104,6 +118,9 @@ class RetainedDelivery:
     def durable(self, pending: PendingPacket, reasons: list[int], acknowledge: Callable[[], None]) -> None:
         """All records of a packet are settled: read, acknowledge, then send the copies."""
         connection, pending.acknowledge = pending.connection, acknowledge
+        for lookup in pending.lookups:
+            if reasons[lookup.position] >= FAILURE:
+                lookup.finish()
         pending.lookups = [lookup for lookup in pending.lookups if reasons[lookup.position] < FAILURE]
         while (queue := self._writing.get(connection)) and queue[0].acknowledge is not None:
             self._read(_pop_first(self._writing, connection))
@@ -118,23 +135,39 @@ class RetainedDelivery:
         """A subscription has ended."""
         if (holder := self._holders.pop((connection, filter), None)) is not None:
             holder.connection = None
-        self.order.forget(connection, filter)
+            holder.is_offline = connection.is_persistent and connection.core.state is State.CLOSED
+        release_held(connection, filter)
 
     def left(self, connection: Connection) -> None:
         """A connection is closed: its pending packets are never acknowledged."""
         self._writing.pop(connection, None)
+        self.order.forget(connection)
         for pending in self._reading.pop(connection, ()):
             if pending.reading is not None:
                 pending.reading.close()
         if (copies := self._copies.pop(connection, None)) is not None:
             copies.close()
 
-    def _read_again(self, connection: Connection, previous: Watch) -> None:
-        if connection.core.state is State.CONNECTED:
-            self._read(
-                PendingPacket(connection, list(previous.lookups), read_id=next(self._paging.read_ids)),
-                previous,
-            )
+    def _read_again(self, previous: Watch) -> None:
+        lookups, read_id = previous.lookups, next(self._paging.read_ids)
+        connection = next((one.holder.connection for one in lookups if one.holder.connection), None)
+        if connection is not None and connection.core.state is State.CONNECTED:
+            self._read(PendingPacket(connection, list(lookups), read_id=read_id), previous)
+        elif previous.query.is_persistent:
+            self._queue_missed(read_id, previous)
+
+    def _queue_missed(self, read_id: int, previous: Watch) -> None:
+        """Read for a session whose connection has ended. Only the copies for its log count."""
+
+        def queued(page: RetainedPage) -> None:
+            self._link.send(CancelRetainedRead(read_id))
+            self._catch_up.acknowledged(read_id, page.snapshot)
+
+        kept = {one.filter for one in previous.lookups if one.holder.connection or one.holder.is_offline}
+        if filters := tuple(one for one in previous.query.filters if one.filter in kept and one.qos):
+            query = replace(previous.query, read_id=read_id, filters=filters, missed_since=previous.snapshot)
+            self._catch_up.opened(query, previous.lookups, previous)
+            self._link.ask(replace(query, max_bytes=0, may_be_empty=True), queued)
 
     def _read(self, pending: PendingPacket, previous: Watch | None = None) -> None:
         connection = pending.connection
@@ -153,7 +186,7 @@ class RetainedDelivery:
             pending.reading = Reading(
                 self._paging, query, pending.lookups, partial(self._advance, connection), backlog
             )
-            self._catch_up.opened(pending.read_id, pending.lookups, previous)
+            self._catch_up.opened(query, pending.lookups, previous)
         queue.append(pending)
 
     def _filters(self, pending: PendingPacket) -> tuple[RetainedFilter, ...]:

@@ -39,6 +39,7 @@ class Gateway(Setting):
         super().__init__()
         for number in range(count):
             self.retain(f"t/{number}", number, bytes(600))
+        self.order.reached(0, count)
         handler = Mock(
             subscribe_received=self._subscribe,
             unsubscribe_received=self._unsubscribe,

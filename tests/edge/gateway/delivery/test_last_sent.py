@@ -67,5 +67,5 @@ def test_an_existing_filter_keeps_its_messages_beside_a_new_one() -> None:
 def test_remembered_offsets_are_bounded() -> None:
     newest = LastSent()
     for number in range(2 * last_sent._REMEMBERED):
-        newest.is_behind(live(number, f"t/{number}"), held("#"))
+        newest.is_behind(live(number, f"t/{number}"), held("#"), retain=True)
     assert len(newest._sent) == last_sent._REMEMBERED

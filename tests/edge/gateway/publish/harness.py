@@ -151,7 +151,7 @@ class Setting:
                 counters=self.counters,
                 spool=spool,
             ),
-            SimpleNamespace(see=on_durable),
+            SimpleNamespace(published=on_durable),
             SimpleNamespace(active=None),
             SimpleNamespace(send=self._send),
             self.watchdog,

@@ -14,6 +14,7 @@ from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
+from edge.mqtt.limits import ServerLimits
 from edge.mqtt.states import State
 from identity.answers import Rules
 from identity.rules import Permissions
@@ -28,6 +29,8 @@ async def idle():
 
 
 class FakeClient:
+    history = held_messages = None
+
     def __init__(self, *patterns, is_persistent=True):
         self.client_id, self.id = "c", "handle"
         self.has_published = self.is_persistent = False
@@ -35,7 +38,7 @@ class FakeClient:
         self.handle = SimpleNamespace(
             id=self.id, client_id="c", client_type="DEVICE", is_persistent=is_persistent
         )
-        self.core = SimpleNamespace(state=State.CONNECTED)
+        self.core = SimpleNamespace(state=State.CONNECTED, limits=ServerLimits(), in_flight=0)
         self.core.confirm_subscribe = self.core.confirm_unsubscribe = lambda _, codes: self.answers.append(
             codes
         )
@@ -46,6 +49,8 @@ class FakeClient:
 
     def changed(self):
         pass
+
+    forget_old_history = changed
 
     def disconnect_soon(self, reason):
         self.reason = reason
@@ -135,7 +140,11 @@ class Connections(set):
 
 def edge_context(link, *, exclusive):
     config = SimpleNamespace(
-        node="gw1", denied_filters="nobody", denied_reason=0x87, exclusive_subscriptions=exclusive
+        node="gw1",
+        connection="fake:1",
+        denied_filters="nobody",
+        denied_reason=0x87,
+        exclusive_subscriptions=exclusive,
     )
     return SimpleNamespace(config=config, link=link)
 

@@ -66,7 +66,7 @@ class FakeGateway:
         services.on_query(PrepareShare, self.prepare)
         link = FakeLink(services)
         link.append = self.append
-        retained = RetainedDelivery(link, self.local, Counters(), list)
+        retained = RetainedDelivery(link, self.local, Counters(), list, self.deduplication.published)
         parts = self.local, self.deduplication, Connections(), self, None, retained
         self.subscribing = NodeSubscriptions(edge_context(link, exclusive=True), *parts)
 

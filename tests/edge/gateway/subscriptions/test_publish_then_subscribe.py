@@ -11,7 +11,7 @@ async def test_an_earlier_publish_reaches_only_earlier_subscribers():
     early, publisher = test_fanout.FakeClient("early"), test_fanout.FakeClient("p")
     node = test_fanout.Setting(early, publisher)
     node.subscribe("early", "t", Subscription(1))
-    publishing = test_ingress.Setting(on_durable=node.deduplication.see)
+    publishing = test_ingress.Setting(on_durable=node.deduplication.published)
     publishing.publish(1)
     publishing.release()
     publishing.kafka.acknowledge(0, place=(0, 5))
@@ -23,7 +23,7 @@ async def test_an_earlier_publish_reaches_only_earlier_subscribers():
 
 
 async def test_a_delivery_report_without_an_offset_is_acknowledged():
-    publishing = test_ingress.Setting(on_durable=test_fanout.Setting().deduplication.see)
+    publishing = test_ingress.Setting(on_durable=test_fanout.Setting().deduplication.published)
     publishing.publish(1)
     publishing.release()
     publishing.kafka.acknowledge(0, place=(0, None))

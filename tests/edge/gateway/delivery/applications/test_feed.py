@@ -54,7 +54,7 @@ class Setting:
 
     def __init__(
         self, progress: Progress | None = None, sent: Collection[int] | None = (), replay_end: int = 0,
-        receive_maximum: int = 10, bounds: Bounds | None = None, resumption=None,
+        receive_maximum: int = 10, bounds: Bounds | None = None,
     ) -> None:  # fmt: skip
         self.client = FakeConnection(receive_maximum=receive_maximum)
         self.counters = Counters()
@@ -65,7 +65,7 @@ class Setting:
         connection = cast(Connection, self.client)
         self.progress_reporter = ProgressReporter(self._notify)
         self.feed = ApplicationFeed(
-            Sender(connection, "app", self.counters, self.client.find, resumption), "connection",
+            Sender(connection, "app", self.counters, self.client.find), "connection",
             Start(progress or Progress(0), replay_end, sent), bounds or Bounds(100, 10_000), self.counters,
             self.deduplication.see, self.progress_reporter, self.held.append,
         )  # fmt: skip

@@ -45,12 +45,12 @@ class FakeAcknowledgements:
 class Setting:
     """A feed and its client."""
 
-    def __init__(self, receive_maximum=10, resumption=None, client=None):
+    def __init__(self, receive_maximum=10, client=None):
         self.client = client or FakeConnection(receive_maximum=receive_maximum)
         self.log = FakeAcknowledgements()
         self.counters = Counters()
         self.buffer = Buffer("c", 0, 100, 10_000, 10)
-        self.sender = Sender(self.client, "log", self.counters, self.client.find, resumption)
+        self.sender = Sender(self.client, "log", self.counters, self.client.find)
         self.feed = Feed(self.sender, self.buffer, self.log, Buffer.credit, ())
 
     def load(self, messages, received=(), sent=(), last_offset=None):

@@ -6,8 +6,9 @@ import pytest
 
 from contracts import persisted_record, retained_record
 from contracts.publish_record import PublishRecord, encode_headers
-from edge.gateway.delivery.resumption import Resumption
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from contracts.session_event import StoredChange, StoredHistory
+from edge.gateway.subscriptions.history import SubscriptionHistory
+from edge.gateway.subscriptions.local import Subscription
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message_headers
@@ -28,11 +29,7 @@ class Session:
 
     def __init__(self, is_application):
         self.is_application = is_application
-        local = LocalSubscriptions()
-        local.add("c", "a", Subscription(2))
-        self.setting = (application if is_application else device).Setting(
-            resumption=Resumption(local, "c", 1)
-        )
+        self.setting = (application if is_application else device).Setting()
         self.offset = 0
 
     def subscribe(self, qos, floors=()):
@@ -77,6 +74,8 @@ async def test_a_superseded_retained_message_is_not_sent(session):
 @pytest.mark.parametrize(("qos", "later"), [(0, []), (1, [(1, False)])])
 async def test_queued_messages_keep_their_qos_when_the_subscription_is_replaced(session, qos, later):
     session.subscribe(qos)
+    change = StoredChange((4,), (5,), (Subscription(2).stored("a"),))
+    session.setting.client.history = SubscriptionHistory(StoredHistory(changes=(change,)))
     assert session.receives(live(5, qos=2)) == [(2, False)]
     assert session.receives(live(6, qos=2)) == later  # at QoS 0 the downlink delivers it
 

@@ -45,7 +45,9 @@ class Setting:
         self.link = FakeLink(self.coordinator.services, is_remote=is_remote)
         self.local, self.counters = LocalSubscriptions(), Counters()
         self.acknowledged, self.probes = [], []
-        self.delivery = RetainedDelivery(self.link, self.local, self.counters, lambda: self.probes.append(1))
+        self.delivery = RetainedDelivery(
+            self.link, self.local, self.counters, lambda: self.probes.append(1), lambda *_: None
+        )
         self.order = self.delivery.order
         for number in range(count):
             self.retain(f"t/{number}", number)

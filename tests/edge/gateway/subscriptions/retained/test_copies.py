@@ -100,6 +100,7 @@ async def test_coordinator_changes_lose_and_repeat_nothing(here):
 
 async def test_a_read_that_the_coordinator_dropped_is_restarted(here, monkeypatch):
     monkeypatch.setattr(reads, "_MAX_OPEN_FILTERS", 1)
+    here.order.reached(0, COUNT)
     await here.begin("t/+")
     await here.begin("#")
     assert len(here.coordinator.service._reads[here.link.peer]._idle) == 1

@@ -75,11 +75,11 @@ class Walk:
         elif decision is Decision.SEND:
             self.came.append(("copy", place))
             if kind is Kind.NEW:
-                self.order.sent("c", FILTER, TOPIC, 0, place)
+                self.order.sent("c", TOPIC, 0, place)
 
     def unsubscribe(self) -> None:
         self.is_subscribed = False
-        self.order.forget("c", FILTER)
+        self.order.forget("c")
 
     def check(self) -> None:
         live = [place for what, place in self.came if what == "live"]
@@ -167,18 +167,18 @@ def test_messages_before_a_subscription_do_not_count_as_delivered() -> None:
     assert here.decide(Kind.NEW, "c", since, FILTER, TOPIC, 0, 5) is Decision.SEND
 
 
-def test_a_copy_suppresses_live_messages_only_for_its_subscription() -> None:
+def test_a_copy_suppresses_live_messages_only_for_its_subscriber() -> None:
     here = order()
-    here.sent("c", FILTER, TOPIC, 0, 5)
+    here.sent("c", TOPIC, 0, 5)
     assert here.admit(0, 5, FILTER, TOPIC, True, {"c": 1, "d": 2}) == {"d": 2}
-    assert here.admit(0, 5, "t", TOPIC, True, {"c": 1}) == {"c": 1}
+    assert here.admit(0, 5, "t", TOPIC, True, {"c": 1}) == {}
     assert here.admit(0, 6, FILTER, TOPIC, True, {"c": 1}) == {"c": 1}
     assert here.admit(0, 5, FILTER, "u", True, {"c": 1}) == {"c": 1}
 
 
 def test_a_copy_already_sent_need_not_wait_for_the_downlink() -> None:
     here = order()
-    here.sent("c", FILTER, TOPIC, 0, 5)
+    here.sent("c", TOPIC, 0, 5)
     assert here.decide(Kind.AGAIN, "c", here.now(), FILTER, TOPIC, 0, 5) is Decision.SEND
     assert here.decide(Kind.AGAIN, "d", here.now(), FILTER, TOPIC, 0, 5) is Decision.WAIT
     assert here.decide(Kind.AGAIN, "c", here.now(), FILTER, TOPIC, 0, 6) is Decision.WAIT

@@ -1,0 +1,151 @@
+"""Decides which version of a persistent client's subscriptions applies to a message (ADR 18). No I/O.
+
+A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and otherwise by the session's log. The router
+chose before a change that the client has made since, so both paths judge it by its position in `tbmq.msg.all`:
+
+    old subscriptions ──► start ──► either; the first path to deliver it wins ──► end ──► new subscriptions
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import count
+from operator import attrgetter
+
+from pyroaring import BitMap64
+
+from contracts.routed_record import Route
+from contracts.session_event import StoredChange, StoredHistory
+from contracts.session_subscriptions import estimated_bytes
+from contracts.wall_clock import epoch_ms
+from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription, includes
+from edge.gateway.subscriptions.overlaps import together
+
+_SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)
+_STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the session's record
+_IN_TRANSIT_MS = 600_000  # far longer than a working router needs
+_ABSENT = Subscription(-1)
+_NUMBERS = count()
+
+
+@dataclass(slots=True, eq=False)
+class Change:
+    """Filters that changed together. Positions are offsets by partition of `tbmq.msg.all`."""
+
+    start: tuple[int, ...]
+    """Messages up to here were routed before it."""
+    end: tuple[int, ...] | None = None
+    """Later messages were published with the new routes. None until that is known."""
+    number: int = field(default_factory=_NUMBERS.__next__)
+
+
+class SubscriptionHistory:
+    """The earlier versions of one session's subscriptions."""
+
+    def __init__(self, stored: StoredHistory) -> None:
+        self.changes: deque[Change] = deque()
+        self._before: LocalSubscriptions[Change] = LocalSubscriptions()
+        self._size, self._changed_at_ms = 0, stored.changed_at_ms
+        self._taken: defaultdict[tuple[bool, int], BitMap64] = defaultdict(BitMap64)
+        """By path and source partition, the offsets that it won."""
+        for change in stored.changes:
+            self.changes.append(Change(change.start, change.end))
+            for filter in change.added:
+                self.add(filter, None)
+            for one in change.before:
+                self.add(one.filter, Subscription.of(one))
+        for by_log, partition, offset in stored.taken:
+            self._taken[by_log, partition].add(offset)
+
+    @property
+    def is_recent(self) -> bool:
+        """Whether messages from before the last change may still be on their way to this node."""
+        return epoch_ms() - self._changed_at_ms < _IN_TRANSIT_MS
+
+    def begin(self, start: tuple[int, ...], held: int) -> Change:
+        """Begin a change of a client that holds so many filters."""
+        while self.changes and self._size + len(self.changes) > _SPARE + 2 * held:
+            oldest = self.changes.popleft()
+            for filter in self._before.filters(oldest):
+                self._before.remove(oldest, filter)
+                self._size -= 1
+        self._changed_at_ms = epoch_ms()
+        self.changes.append(Change(start))
+        return self.changes[-1]
+
+    def add(self, filter: str, before: Subscription | None, *, is_removed: bool = False) -> None:
+        """Add a filter to the latest change."""
+        change = self.changes[-1]
+        known = self._before.holders(filter).get(change)
+        if known is None:
+            self._before.add(change, filter, before or _ABSENT)
+            self._size += 1
+        elif known is _ABSENT and is_removed:
+            self._before.remove(change, filter)
+            self._size -= 1
+
+    def highest_qos(self, filter: str) -> int:
+        """Of a filter's earlier versions."""
+        return max((one.qos for one in self._before.holders(filter).values()), default=0)
+
+    def covers(self, partition: int, offset: int) -> bool:
+        """Whether a message may be older than a change."""
+        return _may_precede(self.changes[-1], partition, offset)
+
+    def applicable(
+        self, route: Route, current: Mapping[str, Subscription], *, is_own: bool, by_log: bool
+    ) -> Mapping[str, Subscription]:
+        """The subscriptions by which a path must deliver a QoS 1 or 2 message; empty if it must not.
+
+        Args:
+            route: The message.
+            current: The client's subscriptions that match it now.
+            is_own: Whether the client published it.
+            by_log: Whether the session's log is asking, or else the downlink.
+        """
+        if route.offset in self._taken.get((not by_log, route.partition), ()):
+            return {}
+        oldest_by_path = {}
+        for version in self._versions(route, current):
+            if merged := together(version.values(), route.partition, route.offset, is_own=is_own):
+                oldest_by_path[merged.subscription.qos > 0] = version
+        if len(oldest_by_path) == 2:
+            self._taken[by_log, route.partition].add(route.offset)
+        return oldest_by_path.get(by_log, {})
+
+    def _versions(
+        self, route: Route, version: Mapping[str, Subscription]
+    ) -> Iterator[Mapping[str, Subscription]]:
+        """Those by which the message may have been routed, newest first."""
+        undone: defaultdict[Change, dict[str, Subscription]] = defaultdict(dict)
+        for filter in self._before.matching(route.topic):
+            for change, before in self._before.holders(filter).items():
+                if _may_precede(change, route.partition, route.offset):
+                    undone[change][filter] = before
+        for change in sorted(undone, key=attrgetter("number"), reverse=True):
+            if not includes(change.start, route.partition, route.offset):
+                yield version
+            version = {name: one for name, one in {**version, **undone[change]}.items() if one is not _ABSENT}
+        yield version
+
+    def stored(self) -> StoredHistory:
+        """For the session's next connection: the latest changes that fit."""
+        changes: deque[StoredChange] = deque()
+        room = _STORED_BYTES
+        for change in reversed(self.changes):
+            versions = [self._before.holders(one)[change].stored(one) for one in self._before.filters(change)]
+            room -= sum(map(estimated_bytes, versions)) + len(repr(change))
+            if room < 0:
+                break
+            before = tuple(one for one in versions if one.qos != _ABSENT.qos)
+            added = tuple(one.filter for one in versions if one.qos == _ABSENT.qos)
+            changes.appendleft(StoredChange(change.start, change.end, before, added))
+        each = _STORED_POSITIONS // (len(self._taken) or 1) + 1
+        taken = ((*key, offset) for key, offsets in self._taken.items() for offset in offsets[-each:])
+        return StoredHistory(self._changed_at_ms, tuple(changes), tuple(taken))
+
+
+def _may_precede(change: Change, partition: int, offset: int) -> bool:
+    return change.end is None or includes(change.end, partition, offset)

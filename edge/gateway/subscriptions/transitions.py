@@ -1,0 +1,119 @@
+"""Records the changes that affect a persistent client's messages in transit, and finds where each ends (ADR 18)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from functools import cache, partial
+
+from contracts.session_event import StoredHistory
+from contracts.shared_record import is_group
+from edge.gateway.connections.connection import Connection
+from edge.gateway.subscriptions.floors import SubscriptionFloors
+from edge.gateway.subscriptions.history import Change, SubscriptionHistory
+from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.subscriptions.registry import Registry
+from edge.gateway.subscriptions.writer import SubscriptionWriter
+from sluicemq.formats.topics import overlaps, shape_of
+from sluicemq.kafka.timeouts import RoundTrip
+
+_LONGEST_APPEND = 0.5
+"""Seconds until the publishes that got the old routes are in `tbmq.msg.all`. A slow Kafka extends it."""
+_COMPARED = 20  # among more filters of one QoS, one is assumed to overlap, which only delays the answer
+
+Done = Callable[[], None]
+Versions = Mapping[str, Subscription | None]
+
+
+class Transitions:
+    """Most changes need no transition: they repeat a subscription, or overlap none that has another QoS."""
+
+    def __init__(
+        self,
+        registry: Registry,
+        writer: SubscriptionWriter,
+        floors: SubscriptionFloors,
+        round_trip: RoundTrip,
+    ) -> None:
+        self._registry, self._local, self._writer = registry, registry.local, writer
+        self._floors, self._round_trip = floors, round_trip
+
+    def begin(self, connection: Connection, before: Versions) -> Callable[[Done], None]:
+        """Note that some filters have just changed.
+
+        Returns:
+            What to call once their records are durable. It calls back when the client may be answered.
+        """
+        if not connection.is_persistent:
+            return _at_once
+        current = partial(self._registry.get, connection)
+        before = {name: one for name, one in before.items() if _is_change(name, one, current(name))}
+        connection.forget_old_history()
+        finish: Callable[[Done], None] = _at_once
+        if levels := set(self._affected_levels(connection, before)):
+            history = connection.history = connection.history or SubscriptionHistory(StoredHistory())
+            change = history.begin(self._registry.offsets.arrived(), len(self._local.view(connection)))
+            finish = partial(self._finish, connection, [change], levels)
+        if connection.history is not None:  # also without a transition, or it could not undo its own changes
+            for filter, subscription in before.items():
+                connection.history.add(filter, subscription, is_removed=current(filter) is None)
+        if len(levels) > 1:
+            self._writer.report_history(connection)
+        return finish
+
+    def resume(self, connection: Connection, done: Done) -> None:
+        """Finish the transitions that the session's last connection left open."""
+        changes = connection.history.changes if connection.history else ()
+        if unfinished := [change for change in changes if change.end is None]:
+            self._finish(connection, unfinished, {0, 1, 2}, done)
+        else:
+            done()
+
+    def _finish(self, connection: Connection, changes: list[Change], levels: set[int], done: Done) -> None:
+        def refreshed() -> None:
+            for change in changes:
+                change.end = self._registry.offsets.floors()
+            if len(levels) > 1:
+                self._writer.report_history(connection, done)
+            else:
+                done()
+
+        is_rerouted = 0 in levels and len(levels) > 1
+        delay = self._round_trip.limit(_LONGEST_APPEND) if is_rerouted else 0
+        asyncio.get_running_loop().call_later(delay, self._floors.ask, refreshed)
+
+    def _affected_levels(self, connection: Connection, before: Versions) -> Iterator[int]:
+        """Each QoS from or to which a message in transit may have changed."""
+        unchanged = cache(partial(self._unchanged_by_qos, connection, before))
+        for filter, old in before.items():
+            new = self._registry.get(connection, filter)
+            levels = {one.qos for one in (old, new) if one is not None}
+            if shape_of(filter) is None:
+                matching = self._local.counting(connection, filter, filter)
+                levels.update(one.qos for name, one in matching.items() if name not in before)
+            else:
+                for qos, others in unchanged().items():
+                    if qos not in levels and (
+                        len(others) > _COMPARED or any(overlaps(filter, other) for other in others)
+                    ):
+                        levels.add(qos)
+            # Without its subscription, a message in flight would be resent as it was published [MQTT-4.4.0-1].
+            if len(levels) > 1 or (old and (new or (old.qos == 1 and connection.core.in_flight))):
+                yield from levels
+
+    def _unchanged_by_qos(self, connection: Connection, changed: Versions) -> dict[int, list[str]]:
+        filters = defaultdict(list)
+        for filter in self._local.view(connection):
+            if filter not in changed:
+                filters[self._local.holders(filter)[connection].qos].append(filter)
+        return filters
+
+
+def _is_change(filter: str, old: Subscription | None, new: Subscription | None) -> bool:
+    """A shared subscription overlaps nothing, so only its replacement counts."""
+    return old != new and not (is_group(filter) and None in (old, new))
+
+
+def _at_once(done: Done) -> None:
+    done()

@@ -1,0 +1,241 @@
+"""A real edge, session owner, pending routes and retained messages. Channels stand for Kafka, and a loop for Spark."""
+
+import zlib
+from collections import defaultdict
+from itertools import count
+from types import SimpleNamespace
+from unittest.mock import patch
+
+from contracts import persisted_record, session_event, subscription_record
+from contracts.link import forwarding
+from contracts.link.application_topics import ApplicationTopicOpened, OpenApplicationTopic
+from contracts.link.port import Log, Result
+from contracts.link.publishing import GetPublishEnds, ProbeAnswered, ProbeSent, PublishEnds, SendProbe
+from contracts.persisted_log import PendingBacklog, Repeats
+from contracts.publish_record import PublishRecord, encode_headers
+from contracts.retained_record import RetainedRecord
+from contracts.route_table import APP, DEVICE, routes_of, takes
+from contracts.routed_record import ROUTED_HEADERS, encode_id
+from coordinator.sessions.effects import Answer
+from coordinator.sessions.ownership import Ownership
+from coordinator.subscriptions.state import SubscriptionState
+from edge.gateway import gateway
+from edge.gateway.context import EdgeContext
+from edge.gateway.delivery.applications import applications
+from kafkaio import Message
+from sluicemq.formats import headers as h
+from sluicemq.formats.message_table import PROBE_KEY
+from sluicemq.formats.topics import matches
+from telemetry.counters import Counters
+from tests.coordinator.retained.fakes import FakeBarrier, FakeCoordinator
+from tests.edge.gateway.simulation.network import Channel, now
+from tests.edge.gateway.simulation.verdict import Published
+from tests.links import FakeLink
+
+_PARTITIONS = 2
+_LONGEST_ROUTING = 2.0
+_PROBE_ANSWER = [(name, b"0") for name in (h.PROBE, h.TABLE_PARTITION, h.TABLE_VERSION, h.GENERATION)]
+
+
+def _routed(headers, topic, position, filter):
+    values = topic.encode(), encode_id(*position), filter.encode()
+    return [*headers, *zip(ROUTED_HEADERS, values, strict=True)]
+
+
+class DelayedLink(FakeLink):
+    def __init__(self, services, chance, write):
+        super().__init__(services, is_remote=chance.random() < 0.5)
+        self._up, self._down, self._write = Channel(chance), Channel(chance), write
+
+    def append(self, log, key, value, headers=(), done=None, **_):
+        self._up(lambda: self._down(done or bool, self._write(log, key, value, headers)))
+
+    def send(self, request):
+        self._up(super().send, request)
+
+    def ask(self, query, answered):
+        self._up(super().ask, query, lambda answer: self._down(answered, answer))
+
+
+class PersistedLog:
+    """One partition of `tbmq.msg.persisted`, and a forwarder with unlimited credit."""
+
+    def __init__(self, services, chance):
+        self._end, self._repeats, self._queues = 0, Repeats(), defaultdict(PendingBacklog)
+        self._attachments, self._frames, self._downlink = {}, count(), Channel(chance)
+        services.on_request(forwarding.StreamRequest, self._command)
+        services.on_query(
+            forwarding.GetPersistedPartitions, lambda *call: call[-1](forwarding.PersistedPartitions(1))
+        )
+
+    def append(self, key, value, headers):
+        one = persisted_record.decode(self._end, key, value, headers)
+        self._end += 1
+        if isinstance(one, persisted_record.Event):
+            self._queues[one.client_id].apply(one)
+        elif not self._repeats.is_repeat(one.source_partition, one.source_offset, one.client_id, one.filter):
+            self._queues[one.client_id].add(one.offset, one)
+            self._forward(one.client_id, [one])
+        return one.offset
+
+    def _command(self, peer, request):
+        self._peer = peer
+        for command in request.commands:
+            if isinstance(command, forwarding.Detach):
+                del self._attachments[command.client_id]
+            elif isinstance(command, forwarding.Attach):
+                self._attachments[command.client_id] = command.attachment
+                queue = self._queues[command.client_id]
+                last, received = max(queue.pending, default=-1), sorted(queue.received_offsets)
+                summary = forwarding.BacklogSummary(last, received, self._end, {})
+                self._forward(command.client_id, queue.pending.values(), summary)
+
+    def _forward(self, client_id, messages, summary=None):
+        if (attachment := self._attachments.get(client_id)) is not None:
+            delivery = forwarding.Delivery(attachment, [(one, None) for one in messages], summary)
+            page = forwarding.Page(self._end, dict(self._repeats.highest), [delivery], self._end)
+            self._downlink(self._peer.emit, forwarding.Frame("boot", 0, 0, next(self._frames), page=page))
+
+
+class ApplicationTopics:
+    """The topics of APPLICATIONs, and the edge's `Readers` of them."""
+
+    def __init__(self, services, chance, topics):
+        self._records, self._feeds, self._fetch = defaultdict(list), {}, Channel(chance)
+        self.end = self._feeds.pop
+
+        def open_topic(_peer, query, answer):
+            answer(ApplicationTopicOpened(len(self._records[topics.application(query.client_id)])))
+
+        services.on_query(OpenApplicationTopic, open_topic)
+
+    def append(self, topic, value, headers):
+        offset = len(self._records[topic])
+        self._records[topic].append(Message(topic, 0, offset, None, value, headers))
+        if topic in self._feeds:
+            self.begin(topic, offset, self._feeds[topic])
+        return offset
+
+    def begin(self, topic, offset, feed):
+        self._feeds[topic] = feed
+        for record in self._records[topic][offset:]:
+            self._fetch(lambda one: (feed.take(one), feed.pump()), record)
+
+    def hold(self, topic, is_held):
+        raise AssertionError(f"no run fills the queue of {topic}: {is_held}")
+
+
+class Cluster:
+    loses_connections = False
+    """Whether the owner learns no more at a connection's end than it does from a lost node."""
+
+    def __init__(self, chance, config):
+        self._chance, self._config, self._topics = chance, config, config.topics
+        self._channels = defaultdict(lambda: Channel(chance))
+        self._tasks = [Channel(chance, _LONGEST_ROUTING) for _ in range(_PARTITIONS)]
+        self._owner, self._state = Ownership(), SubscriptionState(Counters())
+        self._subscriptions, self._version, self._table = {}, 0, []
+        self._ends, self._readers, self.published = [0] * _PARTITIONS, {}, []
+
+        with patch.object(FakeBarrier, "enter", Channel(chance)):
+            self._retained = FakeCoordinator()
+        self._retained.appender.append = lambda *record: self._channels["copies"](self._write_copy, *record)
+        services = self._retained.services
+        services.on_query(GetPublishEnds, lambda *call: call[-1](PublishEnds(tuple(self._ends))))
+        services.on_query(SendProbe, lambda *call: (self.probe(), call[-1](ProbeSent())))
+        services.on_request(ProbeAnswered, lambda *_: None)
+        self._persisted = PersistedLog(services, chance)
+        self._applications = ApplicationTopics(services, chance, self._topics)
+
+        link, downlinks = DelayedLink(services, chance, self._write), SimpleNamespace(follow=self._follow)
+        context = EdgeContext(config, "boot", Counters(), link, downlinks, downlinks, has_store=True)
+        with (
+            patch.object(applications, "Readers", lambda *_, **__: self._applications),
+            patch.object(gateway, "freeze_limit", lambda _: None),
+        ):
+            edge = gateway.Edge(context, gateway.Indicators(context.counters), None)
+        edge._watchdog.stop()
+        self.accept, self.counters = edge.listeners._connection, context.counters
+
+    def publish(self, topic, qos, retain=False):
+        """Through another node. A subscription can become durable between its barrier and its append."""
+        message = Published(len(self.published), topic, qos, retain, now())
+        self.published.append(message)
+        record = PublishRecord(topic, message.payload, "p", "other", qos, retain)
+        hits = [
+            (one.filter, one.kind, one.node) for one in self._state.pending.match(record.topic, record.qos)
+        ]
+        version, partition = self._version, zlib.crc32(record.topic.encode()) % _PARTITIONS
+
+        def append():
+            position = self._next_position(partition)
+            self._tasks[partition](self._route, message, record, position, hits)
+            self._channels["retained"](acknowledge, RetainedRecord(record, *position, (version,)))
+
+        def acknowledge(retained):
+            if record.retain:
+                self._retained.append(retained)
+            message.acknowledged_at = now()
+
+        self._channels["publishes"](append)
+
+    def roll_over(self):
+        """The new table also applies to older messages that are not routed yet."""
+        records = (subscription_record.decode(*one) for one in self._subscriptions.items() if one[1])
+        self._table = [(one.filter, *route) for one in records for route in routes_of(one)]
+        self._state.pending.prune(0, self._version)
+
+    def probe(self):
+        for partition, task in enumerate(self._tasks):
+            headers = _routed(_PROBE_ANSWER, PROBE_KEY, self._next_position(partition), PROBE_KEY)
+            task(self._to_edge, self._topics.downlink(self._config.node), None, headers)
+
+    def _next_position(self, partition):
+        self._ends[partition] += 1
+        return partition, self._ends[partition] - 1
+
+    def _route(self, message, record, position, hits):
+        message.routed_at = now()
+        routes = sorted({*hits, *(one for one in self._table if matches(one[0], record.topic))})
+        self._chance.shuffle(routes)
+        for filter, kind, target in (one for one in routes if takes(one[1], record.qos)):
+            content = record.payload, _routed(encode_headers(record), record.topic, position, filter)
+            if kind == DEVICE:
+                self._channels[kind](self._persisted.append, target.encode(), *content)
+            elif kind == APP:
+                self._channels[kind](
+                    self._applications.append, self._topics.application_prefix + target, *content
+                )
+            else:
+                self._to_edge(self._topics.downlink(target), *content)
+
+    def _follow(self, topic, take):
+        self._readers[topic] = take
+
+    def _to_edge(self, topic, value, headers=()):
+        self._channels[topic](self._readers[topic], [Message(topic, 0, 0, None, value, list(headers))])
+
+    def _write(self, log, key, value, headers):
+        if log is Log.SUBSCRIPTIONS:
+            self._subscriptions[key] = value
+            self._state.apply(0, self._version, key, value)
+            self._version += 1
+            return Result(None, 0, self._version - 1)
+        if log is Log.SESSION_EVENTS:
+            event = session_event.decode_event(value, headers)
+            if self.loses_connections and isinstance(event, session_event.ConnectionEnded):
+                event = session_event.ConnectionEnded(event.node, "restarted", event.connection, None, 0)
+            for effect in self._owner.apply(key.decode(), event, 0):
+                if isinstance(effect, Answer):
+                    answers = self._topics.session_responses(effect.node)
+                    self._to_edge(answers, session_event.encode(effect.answer))
+        else:
+            self._persisted.append(key, value, headers)
+        return Result()
+
+    def _write_copy(self, topic, value, key, headers, durable):
+        if topic == self._topics.persisted:
+            offset = self._persisted.append(key, value, headers)
+        else:
+            offset = self._applications.append(topic, value, headers)
+        durable(None, Message(topic, 0, offset))
