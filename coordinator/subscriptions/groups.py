@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from dataclasses import dataclass
 
+from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND, DEVICE_KIND, SubscriptionRecord
 
@@ -91,13 +92,10 @@ class ShareGroups:
             return len(applications) > 1
         return any(member.client_id != client_id for member in self.members(group))
 
-    def has_taker(self, client_id: str, group: str) -> bool:
-        """Whether a member has another that is online. For APPLICATIONs that is unknown, so any other counts."""
-        applications = self._applications.get(group, ())
-        if client_id in applications:
-            return len(applications) > 1
-        with self._lock:
-            return any(other != client_id for other in self._online.get(group, ()))
+    def has_taker(self, client_id: str, group: str, client_type: str) -> bool:
+        """Whether another member of a type is online. For APPLICATIONs that is unknown, so any other counts."""
+        members = (self._applications if client_type == APPLICATION else self._online).get(group, ())
+        return len(members) > (client_id in members)
 
     def take_changed(self) -> set[str]:
         """The groups that have changed since the previous call."""

@@ -26,8 +26,8 @@ from coordinator.sessions.effects import Effect, Recover, Return, Store
 
 _MOST_SPANS = 2_000  # bounds the progress record; only mixed QoS after the loss of a node needs more
 
-HasTaker = Callable[[str, str], bool]
-"""Given a member and its group, whether another member can take its messages."""
+HasTaker = Callable[[str, str, str], bool]
+"""Given a member, its group and its client type, whether another member can take its messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +165,8 @@ class ShareReturns:
         if version != self._groups_version:
             self._groups_version = version
             for client_id, groups in list(self._alone.items()):
-                if any(has_taker(client_id, group) for group in groups):
+                client_type = self._sessions[client_id].client_type
+                if any(has_taker(client_id, group, client_type) for group in groups):
                     self.changed(client_id)
 
     def next_read(self, has_taker: HasTaker) -> Read | None:
@@ -201,7 +202,9 @@ class ShareReturns:
         if session.client_type == APPLICATION and progress is None:
             return None
         groups = self._groups(client_id)
-        kept = frozenset(one.filter for one in groups if not has_taker(client_id, one.filter))
+        kept = frozenset(
+            one.filter for one in groups if not has_taker(client_id, one.filter, session.client_type)
+        )
         if len(kept) == len(groups) and not session.has_left_group:
             self._wait(client_id, kept)
             return None

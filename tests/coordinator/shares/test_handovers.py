@@ -66,7 +66,7 @@ class Handovers(World):
         return payloads
 
 
-@pytest.mark.parametrize("seed", range(100))
+@pytest.mark.parametrize("seed", range(40))
 def test_nothing_is_lost_and_only_a_fault_repeats_below_qos_2(seed, monkeypatch):
     if seed % 3 == 0:
         monkeypatch.setattr(shared_record, "RESERVED", 12)

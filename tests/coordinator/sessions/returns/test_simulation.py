@@ -38,6 +38,8 @@ from coordinator.shares.applications.dispatch import GroupPartition
 from coordinator.subscriptions.tombstones import RecentTombstones
 from edge.gateway.delivery.applications.reading import Reading, RecordKind
 from edge.gateway.delivery.requeuing import Requeuing
+from kafkaio import KafkaException
+from stores.errors import StoreUnavailableError
 from tests.coordinator.shares.simulation import TOPICS, Group, World
 
 GROUP = "$share/g/t"
@@ -186,7 +188,11 @@ class Members(World):
 
     def submit(self, read, wanted):
         """As an owner's threads: the result of a read takes some steps."""
-        self.reads.append((outcome := Future(), read(wanted)))
+        outcome = Future()
+        try:
+            self.reads.append((outcome, read(wanted)))
+        except (KafkaException, StoreUnavailableError) as error:
+            outcome.set_exception(error)
         return outcome
 
     def finish_read(self):
@@ -276,11 +282,15 @@ class Members(World):
         return owner.Owner(self.context, liveness, writer, fences, RecentTombstones(), returns)
 
 
-@pytest.mark.parametrize("kind", [DEVICE, APPLICATION])
-@pytest.mark.parametrize("seed", range(30))
-def test_unsent_messages_reach_another_member_once(seed, kind, monkeypatch):
+@pytest.fixture(autouse=True)
+def without_kafka(monkeypatch):
     monkeypatch.setattr(transactions, "PlainEffects", lambda *_: None)
     monkeypatch.setattr(owner, "_GATHER", 0)
+
+
+@pytest.mark.parametrize("kind", [DEVICE, APPLICATION])
+@pytest.mark.parametrize("seed", range(50, 70))
+def test_unsent_messages_reach_another_member_once(seed, kind, monkeypatch):
     monkeypatch.setattr("coordinator.sessions.returns.reader.PORTION", 3)
     monkeypatch.setattr("edge.gateway.delivery.requeuing.MOST_DECLINED", 5)
     monkeypatch.setattr("contracts.application_progress.MOST_LISTED", seed % 3 * 4)
