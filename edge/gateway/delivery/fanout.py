@@ -42,6 +42,7 @@ from telemetry.counters import Counters
 log = logging.getLogger(__name__)
 
 _ACCEPTED = (DeliveryOutcome.SENT, DeliveryOutcome.QUEUED)
+_LEAVING = (DeliveryOutcome.DROPPED_QUEUE_FULL, DeliveryOutcome.DROPPED_CLOSED)
 _SOURCES = 1_024  # a partition of `tbmq.msg.shared` has one at a time
 _OFFSETS = range(1 << 63)
 
@@ -285,7 +286,7 @@ class Fanout:
             self._counters.deliveries += 1
             connection.changed()
         else:
-            self._dropped(connection, outcome)
+            self._dropped(connection, outcome, outgoing.tag if qos else None)
 
     def _send_held(
         self, connection: Connection, outgoing: OutgoingMessage, qos: int, retain: bool, ids: tuple[int, ...]
@@ -301,8 +302,11 @@ class Fanout:
         else:
             self._dropped(connection, outcome)
 
-    def _dropped(self, connection: Connection, outcome: DeliveryOutcome) -> None:
-        count_dropped(self._counters, outcome)
+    def _dropped(self, connection: Connection, outcome: DeliveryOutcome, tag: object = None) -> None:
+        if isinstance(tag, SharedRecord) and outcome in _LEAVING:
+            self._requeue(tag)
+        else:
+            count_dropped(self._counters, outcome)
         if outcome is DeliveryOutcome.DROPPED_QUEUE_FULL:
             # Dropping it would break the QoS guarantee silently, so end the session.
             self._counters.disconnected_slow += 1
