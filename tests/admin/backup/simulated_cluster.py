@@ -62,6 +62,7 @@ class SimulatedCluster:
     def __init__(self, seed, store):
         self.random, self.store, self.kafka = random.Random(seed), store, Partitions()
         self.now_ms = 0
+        self.is_owner_stalled = False
         self.acknowledged = set()
         """The payloads that the cluster has accepted, including the wills whose delay has begun."""
         self.finished = {name: set() for name in RECEIVERS}
@@ -125,7 +126,8 @@ class SimulatedCluster:
         self.acknowledged.add(payload)
 
     def _take_inbox(self):
-        for one in self.kafka.consume(intake_group(TOPICS.prefix), TOPICS.inbox, self._any_partition(), 2):
+        most = self.random.choice((0, 0, 0, 0, 6))
+        for one in self.kafka.consume(intake_group(TOPICS.prefix), TOPICS.inbox, self._any_partition(), most):
             if one.key() == b"t":
                 self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
             else:
@@ -133,7 +135,7 @@ class SimulatedCluster:
                 self._delayed.append(one)
 
     def _publish_delayed(self):
-        if self._delayed:
+        if self._delayed and self.random.random() < 0.15:
             one = self._delayed.pop(0)
             self.kafka.produce(TOPICS.delayed, None, b"t\0" + one.value())
             self.kafka.produce(TOPICS.publishes, one.value(), b"t", one.headers())
@@ -154,6 +156,8 @@ class SimulatedCluster:
     # coordinators and the sink
 
     def _own(self):
+        if self.is_owner_stalled:
+            return
         group = sessions_group(TOPICS.prefix)
         for one in self.kafka.consume(group, TOPICS.session_requests, self._any_partition(), 8):
             event = session_event.decode_event(one.value(), one.headers())
@@ -207,13 +211,13 @@ class SimulatedCluster:
     def _append(self, writes):
         """Without a transaction, the chosen members can leave first."""
         self.moving += 1
-        yield from range(self.random.choice((0, 12)))
+        yield from range(self.random.choice((0, 30)))
         queued = []
         for write in writes:
             self._write([write])
             if member := getattr(write, "member", None):
                 queued.append((member, self._queue(member.client_id)[-1].offset))
-        yield
+        yield from range(self.random.choice((1, 8)))
         for member, offset in queued:
             if self._members[DEVICES][member.client_id] is not member:
                 self._send(member.client_id, QueuedLate((offset,)))
@@ -262,6 +266,9 @@ class SimulatedCluster:
             yield "subscribed"
             if not is_group:
                 self._acknowledge(name, client_id, connection)
+                if self.random.random() < 0.3:
+                    self._send(client_id, ConnectionEnded("n", "b", connection, None, self.now_ms))
+                    connection = yield from self._connect(client_id, is_application, "t")
 
     def _member(self, group):
         """Takes a few messages and leaves, again and again. Now and then a new client takes its place."""
@@ -275,7 +282,7 @@ class SimulatedCluster:
                 self._acknowledge(group, client_id, connection)
             self._set_online(group, client_id, False)
             yield
-            expiry = self.random.choice((NEVER, NEVER, 0, 1))
+            expiry = self.random.choice((NEVER, NEVER, 0, 0, 1))
             way, unsent = self.random.choice(("stay", "decline", "return")), self._queue(client_id)
             if way == "decline":
                 self._send(client_id, SharesDeclined(connection, tuple(one.offset for one in unsent)))

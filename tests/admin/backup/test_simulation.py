@@ -2,6 +2,9 @@
 
 from collections import Counter
 from contextlib import closing
+from itertools import chain, repeat
+from pathlib import Path
+from tempfile import mkdtemp
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -22,7 +25,7 @@ def simulated(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(application_progress, "MOST_LISTED", 3)
     with closing(open_store(f"sqlite:///{tmp_path}/store.db")) as store:
         cluster = SimulatedCluster(seed, store if seed % 5 else None)
-        cluster.run(400)
+        cluster.run(250)
         cluster.change_speeds()
         yield cluster
 
@@ -55,8 +58,9 @@ def save(simulated, tmp_path, monkeypatch):
         ):
             monkeypatch.setattr(module, name, value)
         store = SimpleNamespace(backlog=paused("backlog"), partition_position=paused("partition_position"))
-        saving.save(tmp_path / "backup", None, TOPICS, simulated.store and store, None, 1, print)
-        return deliveries(folder.Reader(tmp_path / "backup", print))
+        path = Path(mkdtemp(dir=tmp_path))
+        saving.save(path, None, TOPICS, simulated.store and store, None, 1, print)
+        return deliveries(folder.Reader(path, print))
 
     return save
 
@@ -77,22 +81,37 @@ def deliveries(backup):
     return {name: Counter(unrouted + payloads) for name, payloads in queued.items()}
 
 
-@pytest.mark.parametrize("seed", range(40))
-def test_a_live_backup_has_all_that_was_acknowledged_before_it(simulated, save):
-    acknowledged = set(simulated.acknowledged)
-    saved = save(lambda: simulated.run(simulated.random.choices((0, 3, 80), (8, 3, 1))[0]))
-    lost = {name: sorted(acknowledged - simulated.finished[name] - set(saved[name])) for name in RECEIVERS}
-    assert not any(lost.values()), f"lost: {lost}"
+def pauses(cluster, first):
+    """The cluster stands still until one of the backup's requests, runs for long there, and then at random."""
+    steps = chain(
+        repeat(0, first), [120], iter(lambda: cluster.random.choices((0, 3, 60), (16, 6, 1))[0], None)
+    )
+    return lambda: cluster.run(next(steps))
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(30))
+def test_a_live_backup_has_all_that_was_acknowledged_before_it(seed, simulated, save):
+    for first in (seed, 30 + seed, 60 + seed):  # a backup makes about 90 requests
+        acknowledged = set(simulated.acknowledged)
+        saved = save(pauses(simulated, first))
+        lost = {
+            name: sorted(acknowledged - simulated.finished[name] - set(saved[name])) for name in RECEIVERS
+        }
+        assert not any(lost.values()), f"lost: {lost}"
+
+
+@pytest.mark.parametrize("seed", range(12))
 def test_a_backup_at_rest_has_each_unfinished_message_once(simulated, save):
-    while simulated.moving:
-        simulated.run(1)
-    simulated.commit_position()
-    for name, saved in save(rest).items():
-        assert set(saved) & simulated.acknowledged == simulated.acknowledged - simulated.finished[name]
-        assert max(saved.values(), default=1) == 1
+    for _ in range(4):
+        for is_stalled in (False, True):
+            simulated.is_owner_stalled = is_stalled
+            simulated.run(80)
+        while simulated.moving:
+            simulated.run(1)
+        simulated.commit_position()
+        for name, saved in save(rest).items():
+            assert set(saved) & simulated.acknowledged == simulated.acknowledged - simulated.finished[name]
+            assert max(saved.values(), default=1) == 1
 
 
 @pytest.mark.parametrize("seed", [1])
