@@ -83,3 +83,10 @@ async def test_queued_messages_keep_their_qos_when_the_subscription_is_replaced(
 async def test_a_new_subscription_does_not_inherit_the_queue_of_an_ended_one(session):
     session.subscribe(1, floors=(5,))
     assert session.receives(live(5)) == []
+
+
+async def test_a_superseded_retained_message_is_not_sent_after_the_loss_of_a_node():
+    setting = device.Setting()
+    for offset, headers in enumerate([live(6, retain=True), copy(5, is_new=True)]):
+        setting.sender.send(persisted_record.decode(offset, b"c", b"x", headers), dup=True, is_uncertain=True)
+    assert [packet.retain for packet in setting.client.packets()] == [False]
