@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from itertools import count
+from itertools import count, takewhile
 from operator import attrgetter
 
 from pyroaring import BitMap64
@@ -46,6 +46,8 @@ class SubscriptionHistory:
 
     def __init__(self, stored: StoredHistory) -> None:
         self.changes: deque[Change] = deque()
+        self.rerouted_at = 0.0
+        """When all publishes have the latest routes, by the event loop's clock. No open change ends earlier."""
         self._before: LocalSubscriptions[Change] = LocalSubscriptions()
         self._size, self._changed_at_ms = 0, stored.changed_at_ms
         self._taken: defaultdict[tuple[bool, int], BitMap64] = defaultdict(BitMap64)
@@ -74,6 +76,12 @@ class SubscriptionHistory:
         self._changed_at_ms = epoch_ms()
         self.changes.append(Change(start))
         return self.changes[-1]
+
+    def end(self, change: Change, end: tuple[int, ...]) -> None:
+        """End a change, and those before it."""
+        for one in takewhile(lambda one: one.end is None, reversed(self.changes)):
+            if one.number <= change.number:
+                one.end = end
 
     def add(self, filter: str, before: Subscription | None, *, is_removed: bool = False) -> None:
         """Add a filter to the latest change."""

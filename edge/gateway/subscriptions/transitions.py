@@ -54,7 +54,7 @@ class Transitions:
         if levels := set(self._affected_levels(connection, before)):
             history = connection.history = connection.history or SubscriptionHistory(StoredHistory())
             change = history.begin(self._registry.offsets.arrived(), len(self._local.view(connection)))
-            finish = partial(self._finish, connection, [change], levels)
+            finish = partial(self._finish, connection, history, change, levels)
         if connection.history is not None:  # also without a transition, or it could not undo its own changes
             for filter, subscription in before.items():
                 connection.history.add(filter, subscription, is_removed=current(filter) is None)
@@ -64,24 +64,31 @@ class Transitions:
 
     def resume(self, connection: Connection, done: Done) -> None:
         """Finish the transitions that the session's last connection left open."""
-        changes = connection.history.changes if connection.history else ()
-        if unfinished := [change for change in changes if change.end is None]:
-            self._finish(connection, unfinished, {0, 1, 2}, done)
+        history = connection.history
+        if history is not None and history.changes[-1].end is None:
+            self._finish(connection, history, history.changes[-1], {0, 1, 2}, done)
         else:
             done()
 
-    def _finish(self, connection: Connection, changes: list[Change], levels: set[int], done: Done) -> None:
+    def _finish(
+        self,
+        connection: Connection,
+        history: SubscriptionHistory,
+        change: Change,
+        levels: set[int],
+        done: Done,
+    ) -> None:
         def refreshed() -> None:
-            for change in changes:
-                change.end = self._registry.offsets.floors()
+            history.end(change, self._registry.offsets.floors())
             if len(levels) > 1:
                 self._writer.report_history(connection, done)
             else:
                 done()
 
-        is_rerouted = 0 in levels and len(levels) > 1
-        delay = self._round_trip.limit(_LONGEST_APPEND) if is_rerouted else 0
-        asyncio.get_running_loop().call_later(delay, self._floors.ask, refreshed)
+        loop = asyncio.get_running_loop()
+        if 0 in levels and len(levels) > 1:
+            history.rerouted_at = loop.time() + self._round_trip.limit(_LONGEST_APPEND)
+        loop.call_at(history.rerouted_at, self._floors.ask, refreshed)
 
     def _affected_levels(self, connection: Connection, before: Versions) -> Iterator[int]:
         """Each QoS from or to which a message in transit may have changed."""

@@ -107,6 +107,10 @@ class Copies:
         if subscription is None or lookup.holder.connection is None or connection.core.withholds(copy.topic):
             return True
         kind, position = reading.kind(lookup), (copy.partition, copy.offset)
+        if connection.history is not None and not subscription.is_newer_than(*position):
+            kind = (
+                Kind.AGAIN
+            )  # its record in the downlink proves no delivery: that may have been left to the log
         others = {}
         if len(self._local.view(connection)) > 1:
             matching = self._local.counting(connection, copy.topic, lookup.filter)

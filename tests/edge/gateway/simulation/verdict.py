@@ -124,8 +124,10 @@ def _retained(history, change, messages):
 
 def _order(history):
     """By topic and QoS [MQTT-4.6.0-6]. A copy may follow newer messages that did not replace it."""
-    live, retained = {}, {}
+    live, retained, last_at = {}, {}, 0
     for one in (one for one in history.arrivals if not one.dup):
+        if not history.stays_connected(last_at, last_at := one.at):
+            retained.clear()  # that order holds within a connection
         key, number = (one.message.topic, one.qos), one.message.number
         # In a persistent session's log, a copy can precede older messages of an existing subscription.
         is_stale = number < retained.get(key, -1) and (one.is_copy or not (history.is_persistent and one.qos))
