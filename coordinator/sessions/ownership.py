@@ -231,8 +231,10 @@ class Ownership:
         # Another incarnation (a restart, or a fence) knows only that the connection is gone.
         is_known = event.boot == session.boot
         sent = (_known_sent(session) if event.is_unfed else event.sent) if is_known else None
-        if event.is_sent_partial and self.returns.may_have_messages(client_id):
-            sent = None  # a guess will do for DUP, but not for returning QoS 2
+        if event.is_sent_partial and (
+            session.client_type == APPLICATION or self.returns.may_have_messages(client_id)
+        ):
+            sent = None  # it is partly a guess, which must not count as certain
         has_resumed = is_known and event.expiry is not None
         if has_resumed and event.history != session.history:
             session = self._sessions[client_id] = replace(session, history=event.history)

@@ -63,7 +63,7 @@ class Start:
     replay_end: int
     """Records before this offset were queued while the client was offline."""
     sent: Collection[int] | None = ()
-    """The offsets that get DUP. If they are unknown (None), the first window does."""
+    """The offsets that get DUP. If they are unknown (None), the backlog's first window does."""
 
 
 @dataclass(frozen=True)
@@ -192,7 +192,7 @@ class ApplicationFeed:
                 value,
                 headers,
             )
-            if self._unknown:
+            if self._unknown and offset < self._replay_end:
                 self._unknown -= 1
                 self._sent_before.add(offset)
             self._unsent.append(message)
@@ -275,7 +275,7 @@ class ApplicationFeed:
         if self._timer:
             self._timer.cancel()
         # Records that may have been sent earlier, but have not been read again yet.
-        unknown = range(self.reading.position, self.reading.position + self._unknown)
+        unknown = range(self.reading.position, min(self.reading.position + self._unknown, self._replay_end))
         return sorted({*self._in_flight, *self._sent_before, *unknown})
 
     def completed(self, event: DeliveryCompleted) -> None:

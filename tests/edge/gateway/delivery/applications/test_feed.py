@@ -185,14 +185,23 @@ async def test_a_sent_message_is_completed_after_unsubscribing() -> None:
 
 
 async def test_the_first_window_has_dup_set_if_sent_offsets_are_unknown() -> None:
-    here = Setting(sent=None)
+    here = Setting(sent=None, replay_end=12)
     here.take(*range(12))
     assert here.sent() == [(offset, True) for offset in range(10)]
     here.answer(PubAck(packet_id(0)), PubAck(packet_id(1)))
     assert here.sent() == [(10, False), (11, False)]
-    early = Setting(sent=None)
+    early = Setting(sent=None, replay_end=12)
     early.take(0)
     assert early.feed.end() == list(range(10))
+    assert early.feed.is_sent_partial
+
+
+async def test_a_lost_node_has_sent_nothing_that_was_queued_after_the_reconnect() -> None:
+    here = Setting(sent=None, replay_end=2)
+    here.take(0, 1, 2)
+    assert here.sent() == [(0, True), (1, True), (2, False)]
+    assert here.feed.end() == [0, 1, 2]
+    assert not here.feed.is_sent_partial
 
 
 async def test_duplicates_markers_and_poison_records_are_skipped() -> None:
