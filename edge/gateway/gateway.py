@@ -16,12 +16,12 @@ from edge.gateway.connections.unsent import UnsentBudget
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.pipeline import DeliveryPipeline
 from edge.gateway.listeners.listeners import Listeners
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.monitoring.client_events import ClientEvents
 from edge.gateway.monitoring.service import Monitoring
 from edge.gateway.publish.pipeline import PublishPipeline
 from edge.gateway.sessions.service import Sessions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.tracing.tracing import Tracing

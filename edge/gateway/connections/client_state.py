@@ -11,8 +11,8 @@ from edge.gateway.connections.session_handle import SessionHandle
 from sluicemq.formats.headers import Headers
 
 if TYPE_CHECKING:
-    from edge.gateway.subscriptions.history import SubscriptionHistory
-    from edge.gateway.subscriptions.retained.held import HeldMessages
+    from edge.gateway.connections.held_messages import HeldMessages
+    from edge.gateway.matching.history import SubscriptionHistory
     from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
     from edge.mqtt.packets import Publish
     from identity.rules import Permissions

@@ -24,9 +24,9 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import DropLog, count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.share_returner import SharedRecord
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.overlaps import Overlaps, together
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from edge.gateway.subscriptions.overlaps import Overlaps, together
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracer import Tracer
 from edge.gateway.tracing.tracing import Tracing

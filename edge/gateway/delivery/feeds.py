@@ -17,7 +17,7 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.requeuing import Requeuing
-from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.matching.local import LocalSubscriptions
 from sluicemq.kafka.timeouts import round_trip
 
 FeedT = TypeVar("FeedT", bound=SessionFeed)

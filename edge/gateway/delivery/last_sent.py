@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from contracts.persisted_record import Message
 from contracts.retained_record import decode_copy, is_copy
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 
 _REMEMBERED = 1_000  # topics with a recent RETAIN; a copy that races with one arrives within this many
 

@@ -16,8 +16,8 @@ from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
 from edge.gateway.delivery.share_returner import ShareReturner
 from edge.gateway.limits.client_rates import open_rates
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.tracing.tracing import Tracing

@@ -18,9 +18,9 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
 from edge.gateway.delivery.last_sent import LastSent
-from edge.gateway.subscriptions.history import SubscriptionHistory
-from edge.gateway.subscriptions.local import FindSubscriptions, Subscription
-from edge.gateway.subscriptions.overlaps import together
+from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.local import FindSubscriptions, Subscription
+from edge.gateway.matching.overlaps import together
 from edge.mqtt.errors import LocalProtocolError
 from edge.mqtt.events import DeliveryOutcome
 from edge.mqtt.message import OutgoingMessage

@@ -22,9 +22,9 @@ from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.connections.session_handle import Phase, SessionHandle
 from edge.gateway.context import EdgeContext
 from edge.gateway.delivery.persistent_sessions import PersistentSessions
+from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.sessions.connect_policy import ConnectPolicy
 from edge.gateway.sessions.wills import TriggeredWills, will_of
-from edge.gateway.subscriptions.history import SubscriptionHistory
 from edge.mqtt.events import ConnectionEnded, ConnectReceived
 from edge.mqtt.inflight import Session
 from edge.mqtt.properties import Properties

@@ -16,7 +16,7 @@ from contracts.subscription_record import decode_key, encode_key
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.link.replies import ask
-from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.matching.local import LocalSubscriptions
 
 _QUERIES = 8  # in flight, so that checking leaves bandwidth for messages
 

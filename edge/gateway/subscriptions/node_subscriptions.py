@@ -15,12 +15,12 @@ from edge.gateway.connections.registry import ConnectionRegistry
 from edge.gateway.connections.session_events import SessionEvents
 from edge.gateway.context import EdgeContext
 from edge.gateway.link.replies import ask
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.settings.denied_filters import DeniedFilters
 from edge.gateway.subscriptions.checker import SubscriptionChecker
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
 from edge.gateway.subscriptions.exclusive import Exclusive
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.packet_handler import Answer, PacketHandler, unauthorized
 from edge.gateway.subscriptions.registry import Registry, is_application_share
 from edge.gateway.subscriptions.retained.service import RetainedDelivery

@@ -8,8 +8,8 @@ from contracts import session_event
 from contracts.shared_record import is_group
 from contracts.subscription_record import APPLICATION_KIND
 from edge.gateway.connections.connection import Connection
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.gateway.subscriptions.share_members import ShareMembers
 from edge.gateway.subscriptions.writer import kind_of

@@ -10,9 +10,9 @@ from functools import cache, partial
 from contracts.session_event import StoredHistory
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
+from edge.gateway.matching.history import Change, SubscriptionHistory
+from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.floors import SubscriptionFloors
-from edge.gateway.subscriptions.history import Change, SubscriptionHistory
-from edge.gateway.subscriptions.local import Subscription
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.writer import SubscriptionWriter
 from sluicemq.formats.topics import overlaps, shape_of

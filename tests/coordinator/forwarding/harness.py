@@ -21,8 +21,8 @@ from coordinator.forwarding.relay import Relay
 from coordinator.services import Services
 from edge.gateway.delivery.devices.devices import Devices
 from edge.gateway.delivery.devices.streams import Streams
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec
 from telemetry.counters import Counters

@@ -10,7 +10,7 @@ from contracts.link.forwarding import Frame, StreamRequest
 from contracts.link.port import FENCED, Log
 from contracts.persisted_record import EventKind, Message, packet_id
 from coordinator.forwarding.partition import STREAM_TIMEOUT
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import PubComp, PubRec, PubRel
 from tests.coordinator.forwarding.harness import TOPICS, Edge
 from tests.edge.gateway.delivery.devices.client import message_headers

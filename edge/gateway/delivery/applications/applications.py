@@ -17,8 +17,8 @@ from edge.gateway.delivery.applications.progress_reporter import ProgressReporte
 from edge.gateway.delivery.applications.readers import Readers
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.sender import Sender
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.mqtt.states import State
 
 log = logging.getLogger(__name__)

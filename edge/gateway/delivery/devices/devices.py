@@ -17,7 +17,7 @@ from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.devices.streams import Streams
 from edge.gateway.delivery.feeds import Feeds
 from edge.gateway.delivery.sender import Sender
-from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.matching.local import LocalSubscriptions
 
 _CONFIRMATION_TIMEOUT = 2.0  # seconds; without a forwarder, a client can still publish and receive QoS 0
 
@@ -52,7 +52,7 @@ class Devices(Feeds[Feed]):
     def when_confirmed(self, connection: Connection, ready: Callable[[], None]) -> None:
         """Call back after the forwarder's first page, or a timeout.
 
-        That page separates the queued messages from later ones, which a SUBSCRIBE right after CONNACK depends on.
+        Only with a forwarder that answers can the client's packets wait for its queued messages (I15).
         """
         if self._buffers[connection].position is not None:
             ready()

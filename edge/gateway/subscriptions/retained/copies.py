@@ -14,7 +14,7 @@ from contracts.publish_record import NO_PROPERTIES, PublishRecord
 from edge.gateway.connections.connection import Connection
 from edge.gateway.connections.drop_log import count_dropped
 from edge.gateway.connections.outgoing import outgoing_message
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import Decision, Kind
 from edge.gateway.subscriptions.retained.reading import Paging, Reading
 from edge.mqtt.errors import LocalProtocolError

@@ -20,7 +20,7 @@ from functools import partial
 from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 
 Subscriber = TypeVar("Subscriber")
 Held = TypeVar("Held")

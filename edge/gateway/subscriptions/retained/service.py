@@ -25,10 +25,10 @@ from contracts.link.retained import (
 from contracts.session_event import APPLICATION
 from contracts.shared_record import is_group
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.local import LocalSubscriptions
+from edge.gateway.connections.held_messages import HeldMessages
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.retained.catch_up import CatchUp, Watch
 from edge.gateway.subscriptions.retained.copies import Copies
-from edge.gateway.subscriptions.retained.held import HeldMessages
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.gateway.subscriptions.retained.reading import FilterLookup, Holder, Paging, Reading, release_held
 from edge.mqtt import packets

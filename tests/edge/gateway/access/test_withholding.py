@@ -6,7 +6,7 @@ import pytest
 
 from edge.gateway.access.admitted import Admitted
 from edge.gateway.access.identities import Identity
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from identity.answers import NO_RULES, Rules
 from identity.errors import InvalidError
 from identity.filter_rules import WITHHOLD

@@ -19,8 +19,8 @@ from edge.gateway.connections.connection import Connection
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.limits.outflow import Outflow
 from edge.gateway.limits.rate import Rate, Window
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.order import LiveOrder
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Publish

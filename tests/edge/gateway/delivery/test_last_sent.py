@@ -8,7 +8,7 @@ from contracts.persisted_record import Message
 from contracts.retained_record import COPIES, SUBSCRIBED
 from edge.gateway.delivery import last_sent
 from edge.gateway.delivery.last_sent import LastSent
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 
 
 def live(offset: int, topic: str = "t", filter: str = "#") -> Message:

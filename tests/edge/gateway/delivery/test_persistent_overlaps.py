@@ -13,7 +13,7 @@ from contracts.persisted_log import Repeats
 from contracts.persisted_record import Message
 from contracts.route_table import DEVICE, NODE, NODE0, routes_of, takes
 from contracts.subscription_record import DEVICE_KIND, SubscriptionRecord
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from edge.mqtt.packets import Publish
 from sluicemq.formats.topics import matches
 from tests.edge.gateway.delivery.devices.client import FakeConnection

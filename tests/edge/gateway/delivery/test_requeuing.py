@@ -7,7 +7,7 @@ import pytest
 from contracts.link.port import Result
 from contracts.shared_record import SOURCES
 from edge.gateway.connections.session_handle import SessionHandle
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from tests.coordinator.forwarding.conftest import world  # noqa: F401
 from tests.coordinator.forwarding.harness import Edge
 from tests.edge.gateway.delivery.devices.client import message_headers

@@ -9,7 +9,7 @@ from confluent_kafka import Message
 from contracts.shared_record import encode_headers
 from edge.gateway.delivery.fanout import Fanout
 from edge.gateway.delivery.share_returner import ShareReturner
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Disconnect
 from edge.mqtt.protocol import ProtocolVersion

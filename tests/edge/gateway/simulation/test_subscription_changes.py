@@ -116,7 +116,7 @@ async def test_live_messages_follow_many_pages_of_retained_ones(name, max_queued
 
 
 @pytest.mark.parametrize("name", ["device", "app"])
-@pytest.mark.parametrize(("filters", "end"), [(600, None), (50, "closed"), (50, "lost")])
+@pytest.mark.parametrize(("filters", "end"), [(300, None), (300, "closed"), (50, "lost")])
 @simulated
 async def test_a_queue_keeps_its_qos_when_all_filters_change_to_0(name, filters, end):
     cluster, client, arrivals = await slow_client(name)

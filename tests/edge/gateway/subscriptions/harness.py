@@ -9,8 +9,8 @@ from contracts.subscription_record import SubscriptionRecord, decode, decode_key
 from coordinator.services import Services
 from coordinator.subscriptions.requests import SubscriptionRequests
 from coordinator.subscriptions.state import SubscriptionState
+from edge.gateway.matching.local import LocalSubscriptions
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import LocalSubscriptions
 from edge.gateway.subscriptions.node_subscriptions import NodeSubscriptions
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from tests.edge.gateway.delivery import test_fanout
 from tests.edge.gateway.publish import test_ingress
 

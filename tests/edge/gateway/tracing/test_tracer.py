@@ -12,7 +12,7 @@ from contracts.link.port import FENCED, InboundMessage, Result
 from contracts.persisted_record import Message as KeptMessage
 from contracts.trace_record import TraceSwitch
 from edge.gateway.connections.connection import Connection
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from edge.gateway.tracing import tracer as tracing
 from edge.gateway.tracing.tracer import Tracer
 from edge.mqtt.events import DeliveryCompleted, DeliveryOutcome

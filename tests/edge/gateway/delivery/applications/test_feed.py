@@ -21,8 +21,8 @@ from edge.gateway.delivery.applications import progress_reporter
 from edge.gateway.delivery.applications.feed import ApplicationFeed, Bounds, Start
 from edge.gateway.delivery.applications.progress_reporter import ProgressReporter
 from edge.gateway.delivery.sender import Sender
+from edge.gateway.matching.local import Subscription
 from edge.gateway.subscriptions.deduplication import DeduplicationOffsets
-from edge.gateway.subscriptions.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from sluicemq.formats.headers import FILTER, ID, Headers

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from contracts import routed_record
 from contracts.persisted_record import Message
 from contracts.publish_record import MessageProperties, PublishRecord, encode_headers
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.mqtt.events import DeliveryCompleted, DeliveryReceived
 from edge.mqtt.limits import ServerLimits
 from edge.mqtt.packets import Connect, Packet

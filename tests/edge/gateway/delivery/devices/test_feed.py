@@ -13,7 +13,7 @@ from contracts.publish_record import MessageProperties
 from edge.gateway.delivery.devices.buffer import Buffer
 from edge.gateway.delivery.devices.feed import Feed
 from edge.gateway.delivery.sender import Sender
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.local import Subscription
 from edge.mqtt.events import DeliveryCompleted
 from edge.mqtt.packets import PubAck, PubComp, Publish, PubRec, PubRel
 from edge.mqtt.reason_codes import ReasonCode

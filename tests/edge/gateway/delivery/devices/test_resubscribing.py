@@ -7,8 +7,8 @@ import pytest
 from contracts import persisted_record, retained_record
 from contracts.publish_record import PublishRecord, encode_headers
 from contracts.session_event import StoredChange, StoredHistory
-from edge.gateway.subscriptions.history import SubscriptionHistory
-from edge.gateway.subscriptions.local import Subscription
+from edge.gateway.matching.history import SubscriptionHistory
+from edge.gateway.matching.local import Subscription
 from tests.edge.gateway.delivery.applications import test_feed as application
 from tests.edge.gateway.delivery.devices import test_feed as device
 from tests.edge.gateway.delivery.devices.client import message_headers

@@ -3,7 +3,7 @@
 import asyncio
 
 from contracts.link.port import Result
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from edge.gateway.subscriptions.retained.service import RetainedDelivery
 from edge.mqtt import packets
 from telemetry.counters import Counters

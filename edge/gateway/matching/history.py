@@ -20,8 +20,8 @@ from contracts.routed_record import Route
 from contracts.session_event import StoredChange, StoredHistory
 from contracts.session_subscriptions import estimated_bytes
 from contracts.wall_clock import epoch_ms
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription, includes
-from edge.gateway.subscriptions.overlaps import together
+from edge.gateway.matching.local import LocalSubscriptions, Subscription, includes
+from edge.gateway.matching.overlaps import together
 
 _SPARE = 1_000  # versions that are kept beyond two for each held filter (I10)
 _STORED_BYTES, _STORED_POSITIONS = 64 << 10, 1_000  # they must fit in the session's record
@@ -139,13 +139,14 @@ class SubscriptionHistory:
         yield version
 
     def stored(self) -> StoredHistory:
-        """For the session's next connection: the latest changes that fit."""
+        """For the session's next connection: the latest changes that fit, and a summary of the others."""
         changes: deque[StoredChange] = deque()
         room = _STORED_BYTES
         for change in reversed(self.changes):
             versions = [self._before.holders(one)[change].stored(one) for one in self._before.filters(change)]
             room -= sum(map(estimated_bytes, versions)) + len(repr(change))
             if room < 0:
+                changes.appendleft(self._summary(change))
                 break
             before = tuple(one for one in versions if one.qos != _ABSENT.qos)
             added = tuple(one.filter for one in versions if one.qos == _ABSENT.qos)
@@ -153,6 +154,14 @@ class SubscriptionHistory:
         each = _STORED_POSITIONS // (len(self._taken) or 1) + 1
         taken = ((*key, offset) for key, offsets in self._taken.items() for offset in offsets[-each:])
         return StoredHistory(self._changed_at_ms, tuple(changes), tuple(taken))
+
+    def _summary(self, last: Change) -> StoredChange:
+        """Stands for a change and all before it: the log delivers what it has, at the highest QoS of that time."""
+        earlier = (one for one in self.changes if one.number <= last.number)
+        levels = (
+            self._before.holders(name)[one].qos for one in earlier for name in self._before.filters(one)
+        )
+        return StoredChange(last.start, last.end, (Subscription(max((1, *levels))).stored("#"),))
 
 
 def _may_precede(change: Change, partition: int, offset: int) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Generic, NamedTuple, TypeVar
 
 from contracts.routed_record import Route
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 
 Subscriber = TypeVar("Subscriber")
 

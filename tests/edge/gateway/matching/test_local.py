@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from edge.gateway.subscriptions import local as local_subscriptions
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
+from edge.gateway.matching import local as local_subscriptions
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
 from sluicemq.formats.topics import matches
 
 Q0, Q1 = Subscription(0), Subscription(1)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from contracts.routed_record import RULE_STRIDE, RULES, Route
-from edge.gateway.subscriptions.local import LocalSubscriptions, Subscription
-from edge.gateway.subscriptions.overlaps import Overlaps, together
+from edge.gateway.matching.local import LocalSubscriptions, Subscription
+from edge.gateway.matching.overlaps import Overlaps, together
 
 Q0, Q1, Q2 = Subscription(0), Subscription(1), Subscription(2)
 
