@@ -6,7 +6,7 @@ write one, and external producers may omit all headers. docs/kafka-format.md des
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from json.encoder import encode_basestring
@@ -21,7 +21,11 @@ from sluicemq.formats.message_table import ROUTES_DDL as ROUTES_DDL
 QOS_HEADERS = tuple((h.QOS, str(qos).encode()) for qos in range(3))
 RETAIN_HEADERS = ((h.RETAIN, b"0"), (h.RETAIN, b"1"))
 
-_PLAIN_HEADERS = frozenset((h.CLIENT_ID, h.NODE, h.PROTOCOL, h.QOS, h.RETAIN, h.MEMBER, *ROUTED_HEADERS))
+ROUTES_VERSION = "routes-version"
+"""On QoS 1 and 2 messages, while any persistent session subscribes at QoS 0 (docs/adr/0018)."""
+_PLAIN_HEADERS = frozenset(
+    (h.CLIENT_ID, h.NODE, h.PROTOCOL, ROUTES_VERSION, h.QOS, h.RETAIN, h.MEMBER, *ROUTED_HEADERS)
+)
 """A record with only these headers has neither properties nor routes."""
 _UINT32 = 0xFFFF_FFFF
 
@@ -116,6 +120,19 @@ def property_headers(properties: MessageProperties) -> h.Headers:
 def routes_header(routes: Sequence[RouteHit]) -> tuple[str, bytes]:
     """The `routes` header: JSON of `ROUTES_DDL`. It is always the last one, so the router finds it without a search."""
     return join_route_rows(route_rows(hit.filter, hit.kind, [hit.node]) for hit in routes)
+
+
+def routes_version_header(positions: Mapping[int, int]) -> tuple[str, bytes]:
+    """Says how far each partition of the subscription log had been read when a message got its routes."""
+    return ROUTES_VERSION, b",".join(b"%d" % positions.get(one, 0) for one in range(max(positions) + 1))
+
+
+def routes_version(headers: Sequence[tuple[str, bytes | None]]) -> list[int] | None:
+    """The offsets of `routes_version_header`; None without a valid one. The coordinator's is the last."""
+    try:
+        return [int(one) for one in (h.first(reversed(headers), ROUTES_VERSION) or b"").split(b",")]
+    except ValueError:
+        return None
 
 
 def route_rows(filter: str, kind: str, nodes: Iterable[str]) -> bytes:

@@ -63,10 +63,12 @@ class StoredChange:
     start: tuple[int, ...]
     """Messages up to here were routed before the change."""
     end: tuple[int, ...] | None = None
-    """Later messages were published after it. None if the connection ended first."""
+    """Later messages were appended after it. None if the connection ended first."""
     before: tuple[Subscription, ...] = ()
     """Those that it replaced or removed."""
     added: tuple[str, ...] = ()
+    routes_version: tuple[int, ...] = ()
+    """The lowest `routes-version` that has the change."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,8 +77,9 @@ class BatchPublisher:
             elif isinstance(routes, RoutesTooLargeError):
                 outcomes.append(None)
             else:
+                read = self._routes.subscriptions_read if message.retain else None
                 outcomes.append(
-                    Prepared(message, routes, self._routes.subscriptions_read if message.retain else None)
+                    Prepared(message, routes, read, version=self._routes.version if message.qos else ())
                 )
         return outcomes
 
@@ -108,7 +109,7 @@ class BatchPublisher:
         if positions:
             transaction.flush()
         for index, position in positions.items():
-            message, _, read, _ = prepared[index]
+            message, _, read, *_ = prepared[index]
             if position is None or read is None:
                 raise KafkaNotReadyError("Kafka did not report the offset of a publish")
             key, report = message.topic.encode(), partial(delivered, index) if delivered else None
@@ -136,8 +137,8 @@ class BatchPublisher:
         )
 
     def _produce(self, transaction: Transaction, prepared: Prepared, delivered: OnDelivery | None) -> None:
-        message, routes, _, slot = prepared
-        topic, key, headers, partition = self._records.of(message, routes, slot)
+        message, routes, _, slot, version = prepared
+        topic, key, headers, partition = self._records.of(message, routes, slot, version)
         if slot is not None:
             self._delaying.quota.reserve(key)
         transaction.produce(topic, message.payload, key, headers, partition, delivered)

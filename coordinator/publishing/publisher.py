@@ -109,7 +109,8 @@ class Publisher:
     # without a transaction
 
     def _append(self, message: InboundMessage) -> None:
-        topic, key, headers, partition = self._records.of(message, self._routes_header(message))
+        routes, version = self._routes_header(message), self._routes.version(message.qos)
+        topic, key, headers, partition = self._records.of(message, routes, None, version)
         retained = None
         if message.retain:  # [MQTT-3.3.1-5], [MQTT-3.3.1-8]
             retained = retained_headers(message.headers, self._retained.read_header())
@@ -156,8 +157,9 @@ class Publisher:
             slot = self._delaying.slot(message.topic)
             self._delaying.quota.reserve(slot.key)
             return Prepared(message, slot=slot)
+        read = self._retained.read_header() if message.retain else None
         return Prepared(
-            message, self._routes_header(message), self._retained.read_header() if message.retain else None
+            message, self._routes_header(message), read, version=self._routes.version(message.qos)
         )
 
     def _commit(self, prepared: Prepared) -> None:

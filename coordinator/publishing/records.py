@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from contracts.kafka_topics import KafkaTopics
@@ -22,6 +23,8 @@ class Prepared(NamedTuple):
     """Set if it is to be retained: how far the subscription log had been read for `routes`."""
     slot: DelayedSlot | None = None
     """Set if it goes to `tbmq.msg.delayed`."""
+    version: Sequence[Header] = ()
+    """`PendingRoutes.version` for `routes`."""
 
 
 class PublishRecords:
@@ -32,10 +35,14 @@ class PublishRecords:
         self._partition = partitioner.for_producer
 
     def of(
-        self, message: InboundMessage, routes: Header | None, slot: DelayedSlot | None = None
+        self,
+        message: InboundMessage,
+        routes: Header | None,
+        slot: DelayedSlot | None = None,
+        version: Sequence[Header] = (),
     ) -> tuple[str, bytes, Headers, int]:
         """The Kafka topic, key, headers and partition of a message. With a slot, it is a delayed one."""
-        headers = message.headers
+        headers = [*message.headers, *version] if version else message.headers
         if message.exchange:
             headers = [*headers, packet_id_header(message.exchange)]
         if slot is not None:

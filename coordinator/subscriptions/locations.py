@@ -14,6 +14,8 @@ class Location(NamedTuple):
 
     node: str
     is_clean: bool
+    bypasses_log: bool = False
+    """Whether it is a persistent session's at QoS 0, which gets QoS 1 and 2 messages by the downlink."""
 
 
 class Locations:

@@ -7,12 +7,13 @@ there may need it; at worst, the node drops a record.
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
 from contracts.kafka_topics import application_suffix
-from contracts.publish_record import RouteHit, join_route_rows, route_rows
+from contracts.publish_record import RouteHit, join_route_rows, route_rows, routes_version_header
 from contracts.record_sizes import MIN_ROUTES_ROOM
 from contracts.route_table import APP, DEVICE, NODE, NODE0, takes
+from sluicemq.formats.headers import Headers
 from sluicemq.formats.topics import Shape, candidate_keys, shape_of
 
 _CACHED_TOPICS = 10_000  # headers that are reused until a route is added or removed
@@ -42,6 +43,10 @@ class PendingRoutes:
         # partition -> (offset, filter, target), ascending
         self._by_age: dict[int, deque[tuple[int, str, Target]]] = {}
         self._headers: dict[tuple[str, bool], tuple[str, bytes] | None] = {}
+        self.bypassing = 0
+        """How many subscriptions in the cluster bypass their session's log."""
+        self._positions: dict[int, int] = {}
+        self._version: Headers = []
 
     def __len__(self) -> int:
         return sum(len(nodes) for kinds in self._targets.values() for nodes in kinds.values())
@@ -71,6 +76,17 @@ class PendingRoutes:
             for kind, node in ((DEVICE, client_id), (APP, application_suffix(client_id))):
                 if node in targets.get(kind, ()):
                     self._drop(filter, kind, node)
+
+    def advance(self, partition: int, position: int) -> None:
+        """The subscription log has been applied up to this offset."""
+        self._positions[partition], self._version = position, []
+
+    def version(self, qos: int) -> Sequence[tuple[str, bytes]]:
+        """The `routes-version` header, if a node may need it to tell which path the message took."""
+        if not (qos and self.bypassing):
+            return ()
+        self._version = self._version or [routes_version_header(self._positions)]
+        return self._version
 
     def prunable(self, partition: int, version: int) -> int:
         """`version`, limited to the routes read so far; 0 if it would prune nothing."""

@@ -17,7 +17,7 @@ _BATCH_BYTES = 32 << 20  # of headers in one transaction; further large ones wai
 
 Header = tuple[str, bytes]
 
-_Answer = tuple[list[Header | RoutesTooLargeError | None], Header]
+_Answer = tuple[list[Header | RoutesTooLargeError | None], Header, Sequence[Header]]
 
 
 class RouteHeaders:
@@ -32,6 +32,8 @@ class RouteHeaders:
         self._read_header = read_header or (lambda: retained_record.subscriptions_header({}))
         self.subscriptions_read = retained_record.subscriptions_header({})
         """The tail's positions at the last call of `of`."""
+        self.version: Sequence[Header] = ()
+        """`PendingRoutes.version` for QoS 1 and 2 at that time."""
         self._loop = asyncio.get_running_loop()
 
     def of(self, messages: Sequence[tuple[str, int, int]]) -> list[Header | RoutesTooLargeError | None]:
@@ -48,10 +50,12 @@ class RouteHeaders:
         self._view.catch_up()
         answer: Future[_Answer] = Future()
         self._loop.call_soon_threadsafe(
-            _answer, answer, lambda: (list(self._headers(messages)), self._read_header())
+            _answer,
+            answer,
+            lambda: (list(self._headers(messages)), self._read_header(), self._pending.version(1)),
         )
         try:
-            headers, self.subscriptions_read = answer.result(_STEP)
+            headers, self.subscriptions_read, self.version = answer.result(_STEP)
         except TimeoutError:
             raise KafkaNotReadyError("the event loop does not answer") from None
         return headers

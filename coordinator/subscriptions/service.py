@@ -43,6 +43,8 @@ class SubscriptionService:
     async def load(self) -> None:
         """Read the log up to its end; raises `KafkaNotReadyError`."""
         await self.tail.load()
+        for partition, position in self.tail.positions.items():  # loading leaves out superseded records
+            self.pending.advance(partition, position)
 
     def start(self) -> None:
         """Follow the log."""

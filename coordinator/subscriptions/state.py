@@ -76,6 +76,7 @@ class SubscriptionState:
 
     def apply(self, partition: int, offset: int, key: bytes, value: bytes | None) -> str | None:
         """Apply the next record; returns the node that loses the subscription by it, if any."""
+        self.pending.advance(partition, offset + 1)
         if value is None:
             return self._delete(key)
         try:
@@ -92,7 +93,9 @@ class SubscriptionState:
         self.pending.end(record.client_id, record.subscribed_filter)
         for kind, target in routes_of(record):
             self.pending.add(partition, offset, record.filter, target, kind)
-        location = Location(record.node, record.kind == NODE_KIND) if record.online else None
+        is_clean = record.kind == NODE_KIND
+        bypasses_log = not (is_clean or record.qos or record.share_group)
+        location = Location(record.node, is_clean, bypasses_log) if record.online else None
         return self._move(key, location)
 
     def _delete(self, key: bytes) -> str | None:
@@ -107,6 +110,8 @@ class SubscriptionState:
 
     def _move(self, key: bytes, location: Location | None) -> str | None:
         previous = self.locations.replace(key, location)
+        self.pending.bypassing += bool(location and location.bypasses_log)
+        self.pending.bypassing -= bool(previous and previous.bypasses_log)
         if previous is None or (location is not None and location.node == previous.node):
             return None
         return previous.node

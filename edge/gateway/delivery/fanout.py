@@ -116,6 +116,7 @@ class Fanout:
         self._probe_answered = probe_answered
         self._loop = asyncio.get_running_loop()
         self._now = 0.0  # when the batch began
+        self._headers: RecordHeaders = ()  # of the current record
         self._tracer: Tracer | None = None
         self._tracing = tracing
         self._drops = DropLog(
@@ -150,7 +151,7 @@ class Fanout:
             return
         counters = self._counters
         counters.routed_records += 1
-        route = routed_record.decode_route(headers)
+        route, self._headers = routed_record.decode_route(headers), headers
         if is_group(route.filter):
             self._take_shared(route, value, headers)
             return
@@ -235,11 +236,10 @@ class Fanout:
         if subscription.no_local and connection.client_id == record.client_id:
             return  # [MQTT-3.8.3-3]
         if connection.is_persistent and record.qos:
-            history = connection.history
-            if history and history.covers(route.partition, route.offset) and not is_group(route.filter):
+            if (history := connection.history) is not None and not is_group(route.filter):
                 is_own = connection.client_id == record.client_id
                 current = self._local.counting(connection, route.topic, route.filter)
-                earlier = history.applicable(route, current, is_own=is_own, by_log=False)
+                earlier = history.applicable(route, self._headers, current, is_own=is_own, by_log=False)
                 if (one := together(earlier.values(), route.partition, route.offset, is_own=is_own)) is None:
                     return
                 subscription, ids = one

@@ -197,10 +197,10 @@ def _as_routed(
     if is_copy(message.source_partition) or (was_sent and is_group(message.filter)):
         earlier = history.highest_qos(message.filter)
         return {filter: replace(one, qos=max(one.qos, earlier)) for filter, one in current.items()}
-    if is_group(message.filter) or not history.covers(message.source_partition, message.source_offset):
+    if is_group(message.filter):
         return current
     route = Route(message.source_partition, message.source_offset, message.topic, message.filter)
-    return history.applicable(route, current, is_own=is_own, by_log=True)
+    return history.applicable(route, message.headers, current, is_own=is_own, by_log=True)
 
 
 def _merged(

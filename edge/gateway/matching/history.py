@@ -4,21 +4,25 @@ A QoS 1 or 2 message comes by the downlink if it is delivered at QoS 0, and othe
 chose before a change that the client has made since, so both paths judge it by its position in `tbmq.msg.all`:
 
     old subscriptions ──► start ──► either; the first path to deliver it wins ──► end ──► new subscriptions
+
+A publish can get the old routes and still be appended after the end. Its `routes-version` header reveals that.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import count, takewhile
+from itertools import count, takewhile, zip_longest
 from operator import attrgetter
 
 from pyroaring import BitMap64
 
+from contracts.publish_record import routes_version
 from contracts.routed_record import Route
 from contracts.session_event import StoredChange, StoredHistory
 from contracts.session_subscriptions import estimated_bytes
+from contracts.shared_record import RecordHeaders
 from contracts.wall_clock import epoch_ms
 from edge.gateway.matching.local import LocalSubscriptions, Subscription, includes
 from edge.gateway.matching.overlaps import together
@@ -37,7 +41,9 @@ class Change:
     start: tuple[int, ...]
     """Messages up to here were routed before it."""
     end: tuple[int, ...] | None = None
-    """Later messages were published with the new routes. None until that is known."""
+    """Later messages were appended after its records. None until that is known."""
+    routes_version: tuple[int, ...] = ()
+    """The lowest `routes-version` that has it, and all earlier changes."""
     number: int = field(default_factory=_NUMBERS.__next__)
 
 
@@ -46,14 +52,12 @@ class SubscriptionHistory:
 
     def __init__(self, stored: StoredHistory) -> None:
         self.changes: deque[Change] = deque()
-        self.rerouted_at = 0.0
-        """When all publishes have the latest routes, by the event loop's clock. No open change ends earlier."""
         self._before: LocalSubscriptions[Change] = LocalSubscriptions()
         self._size, self._changed_at_ms = 0, stored.changed_at_ms
         self._taken: defaultdict[tuple[bool, int], BitMap64] = defaultdict(BitMap64)
         """By path and source partition, the offsets that it won."""
         for change in stored.changes:
-            self.changes.append(Change(change.start, change.end))
+            self.changes.append(Change(change.start, change.end, change.routes_version))
             for filter in change.added:
                 self.add(filter, None)
             for one in change.before:
@@ -77,11 +81,11 @@ class SubscriptionHistory:
         self.changes.append(Change(start))
         return self.changes[-1]
 
-    def end(self, change: Change, end: tuple[int, ...]) -> None:
+    def end(self, change: Change, end: tuple[int, ...], version: tuple[int, ...]) -> None:
         """End a change, and those before it."""
         for one in takewhile(lambda one: one.end is None, reversed(self.changes)):
             if one.number <= change.number:
-                one.end = end
+                one.end, one.routes_version = end, version
 
     def add(self, filter: str, before: Subscription | None, *, is_removed: bool = False) -> None:
         """Add a filter to the latest change."""
@@ -98,25 +102,32 @@ class SubscriptionHistory:
         """Of a filter's earlier versions."""
         return max((one.qos for one in self._before.holders(filter).values()), default=0)
 
-    def covers(self, partition: int, offset: int) -> bool:
-        """Whether a message may be older than a change."""
-        return _may_precede(self.changes[-1], partition, offset)
-
     def applicable(
-        self, route: Route, current: Mapping[str, Subscription], *, is_own: bool, by_log: bool
+        self,
+        route: Route,
+        headers: RecordHeaders,
+        current: Mapping[str, Subscription],
+        *,
+        is_own: bool,
+        by_log: bool,
     ) -> Mapping[str, Subscription]:
-        """The subscriptions by which a path must deliver a QoS 1 or 2 message; empty if it must not.
+        """The subscriptions by which a path judges a QoS 1 or 2 message; empty if it is left to the other.
 
         Args:
             route: The message.
+            headers: Of its record.
             current: The client's subscriptions that match it now.
             is_own: Whether the client published it.
             by_log: Whether the session's log is asking, or else the downlink.
         """
         if route.offset in self._taken.get((not by_log, route.partition), ()):
             return {}
+        read = routes_version(headers)
+        is_old = read is None and _has_qos_0(current) and (by_log or self.is_recent)
+        if not (is_old or _may_precede(self.changes[-1], route, read)):
+            return current
         oldest_by_path = {}
-        for version in self._versions(route, current):
+        for version in self._versions(route, read, current):
             if merged := together(version.values(), route.partition, route.offset, is_own=is_own):
                 oldest_by_path[merged.subscription.qos > 0] = version
         if len(oldest_by_path) == 2:
@@ -124,15 +135,17 @@ class SubscriptionHistory:
         return oldest_by_path.get(by_log, {})
 
     def _versions(
-        self, route: Route, version: Mapping[str, Subscription]
+        self, route: Route, read: Sequence[int] | None, version: Mapping[str, Subscription]
     ) -> Iterator[Mapping[str, Subscription]]:
         """Those by which the message may have been routed, newest first."""
         undone: defaultdict[Change, dict[str, Subscription]] = defaultdict(dict)
         for filter in self._before.matching(route.topic):
             for change, before in self._before.holders(filter).items():
-                if _may_precede(change, route.partition, route.offset):
-                    undone[change][filter] = before
+                undone[change][filter] = before
         for change in sorted(undone, key=attrgetter("number"), reverse=True):
+            # Without the header, it was published while no persistent session subscribed at QoS 0.
+            if not (_may_precede(change, route, read) or (read is None and _has_qos_0(version))):
+                break
             if not includes(change.start, route.partition, route.offset):
                 yield version
             version = {name: one for name, one in {**version, **undone[change]}.items() if one is not _ABSENT}
@@ -150,7 +163,7 @@ class SubscriptionHistory:
                 break
             before = tuple(one for one in versions if one.qos != _ABSENT.qos)
             added = tuple(one.filter for one in versions if one.qos == _ABSENT.qos)
-            changes.appendleft(StoredChange(change.start, change.end, before, added))
+            changes.appendleft(StoredChange(change.start, change.end, before, added, change.routes_version))
         each = _STORED_POSITIONS // (len(self._taken) or 1) + 1
         taken = ((*key, offset) for key, offsets in self._taken.items() for offset in offsets[-each:])
         return StoredHistory(self._changed_at_ms, tuple(changes), tuple(taken))
@@ -164,5 +177,13 @@ class SubscriptionHistory:
         return StoredChange(last.start, last.end, (Subscription(max((1, *levels))).stored("#"),))
 
 
-def _may_precede(change: Change, partition: int, offset: int) -> bool:
-    return change.end is None or includes(change.end, partition, offset)
+def _may_precede(change: Change, route: Route, read: Sequence[int] | None) -> bool:
+    if change.end is None or includes(change.end, route.partition, route.offset):
+        return True
+    return read is not None and any(
+        has < needs for has, needs in zip_longest(read, change.routes_version, fillvalue=0)
+    )
+
+
+def _has_qos_0(subscriptions: Mapping[str, Subscription]) -> bool:
+    return not all(one.qos for one in subscriptions.values())

@@ -31,7 +31,6 @@ from edge.gateway.subscriptions.writer import PendingWrites, SubscriptionWriter
 from edge.mqtt import packets
 from edge.mqtt.events import SubscribeReceived, UnsubscribeReceived
 from sluicemq.formats.topics import is_exclusive
-from sluicemq.kafka.timeouts import round_trip
 from telemetry.stall_watchdog import StallWatchdog
 
 _Apply = Callable[[Iterable[str], PendingWrites], None]
@@ -61,7 +60,7 @@ class NodeSubscriptions:
         )
         denied = DeniedFilters(config.denied_filters, config.denied_reason)
         self._floors = SubscriptionFloors(link, offsets)
-        self._transitions = Transitions(registry, writer, self._floors, round_trip(config.connection))
+        self._transitions = Transitions(registry, writer, self._floors)
         self._packets = PacketHandler(
             self._queues, registry, writer, self._exclusive, denied, self._floors, self._transitions
         )

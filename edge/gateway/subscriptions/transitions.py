@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
@@ -16,10 +15,7 @@ from edge.gateway.subscriptions.floors import SubscriptionFloors
 from edge.gateway.subscriptions.registry import Registry
 from edge.gateway.subscriptions.writer import SubscriptionWriter
 from sluicemq.formats.topics import overlaps, shape_of
-from sluicemq.kafka.timeouts import RoundTrip
 
-_LONGEST_APPEND = 0.5
-"""Seconds until the publishes that got the old routes are in `tbmq.msg.all`. A slow Kafka extends it."""
 _COMPARED = 20  # among more filters of one QoS, one is assumed to overlap, which only delays the answer
 
 Done = Callable[[], None]
@@ -34,10 +30,9 @@ class Transitions:
         registry: Registry,
         writer: SubscriptionWriter,
         floors: SubscriptionFloors,
-        round_trip: RoundTrip,
     ) -> None:
         self._registry, self._local, self._writer = registry, registry.local, writer
-        self._floors, self._round_trip = floors, round_trip
+        self._floors = floors
 
     def begin(self, connection: Connection, before: Versions) -> Callable[[Done], None]:
         """Note that some filters have just changed.
@@ -54,7 +49,7 @@ class Transitions:
         if levels := set(self._affected_levels(connection, before)):
             history = connection.history = connection.history or SubscriptionHistory(StoredHistory())
             change = history.begin(self._registry.offsets.arrived(), len(self._local.view(connection)))
-            finish = partial(self._finish, connection, history, change, levels)
+            finish = partial(self._finish, connection, history, change, len(levels) > 1)
         if connection.history is not None:  # also without a transition, or it could not undo its own changes
             for filter, subscription in before.items():
                 connection.history.add(filter, subscription, is_removed=current(filter) is None)
@@ -66,7 +61,7 @@ class Transitions:
         """Finish the transitions that the session's last connection left open."""
         history = connection.history
         if history is not None and history.changes[-1].end is None:
-            self._finish(connection, history, history.changes[-1], {0, 1, 2}, done)
+            self._finish(connection, history, history.changes[-1], True, done)
         else:
             done()
 
@@ -75,20 +70,19 @@ class Transitions:
         connection: Connection,
         history: SubscriptionHistory,
         change: Change,
-        levels: set[int],
+        is_stored: bool,
         done: Done,
     ) -> None:
+        version = tuple(self._writer.ends)
+
         def refreshed() -> None:
-            history.end(change, self._registry.offsets.floors())
-            if len(levels) > 1:
+            history.end(change, self._registry.offsets.floors(), version)
+            if is_stored:
                 self._writer.report_history(connection, done)
             else:
                 done()
 
-        loop = asyncio.get_running_loop()
-        if 0 in levels and len(levels) > 1:
-            history.rerouted_at = loop.time() + self._round_trip.limit(_LONGEST_APPEND)
-        loop.call_at(history.rerouted_at, self._floors.ask, refreshed)
+        self._floors.ask(refreshed)
 
     def _affected_levels(self, connection: Connection, before: Versions) -> Iterator[int]:
         """Each QoS from or to which a message in transit may have changed."""

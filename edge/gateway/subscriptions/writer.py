@@ -63,6 +63,8 @@ class SubscriptionWriter:
     def __init__(self, node: str, link: Link, events: SessionEvents) -> None:
         self._node, self._link, self._events = node, link, events
         self._in_flight = PendingRecords()
+        self.ends: list[int] = []
+        """By partition of the subscription log, the offset after this node's last durable record."""
         self._awaiting_history: dict[Connection, list[Callable[[], None]]] = {}
 
     def put(
@@ -131,8 +133,14 @@ class SubscriptionWriter:
 
     def _append(self, connection: Connection, filter: str, value: bytes | None, done: Done | None) -> None:
         key = subscription_record.encode_key(connection.client_id, filter)
-        done = self._in_flight.begin(connection.client_id, partial(_written, connection, done))
+        done = self._in_flight.begin(connection.client_id, partial(self._appended, connection, done))
         self._link.append(Log.SUBSCRIPTIONS, key, value, done=done, connection_id=connection.id)
+
+    def _appended(self, connection: Connection, done: Done | None, result: Result) -> None:
+        if result.offset >= 0:
+            self.ends += [0] * (result.partition + 1 - len(self.ends))
+            self.ends[result.partition] = max(self.ends[result.partition], result.offset + 1)
+        _written(connection, done, result)
 
 
 def _written(connection: Connection, done: Done | None, result: Result) -> None:

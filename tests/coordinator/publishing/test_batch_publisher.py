@@ -44,6 +44,7 @@ def batch_publisher(cluster, delayed_max=0):
     routes = SimpleNamespace(
         of=lambda wanted: [RoutesTooLargeError(0) if one[0] == "fleet" else ROUTES for one in wanted],
         subscriptions_read=READ,
+        version=(),
     )
     context = SimpleNamespace(kafka=cluster.kafka, topics=cluster.topics, partitioner=PARTITIONER)
     return BatchPublisher(context, routes, DelayedPublisher(PARTITIONER, DelayedQuota(delayed_max)))

@@ -33,7 +33,7 @@ from tests.edge.gateway.simulation.verdict import Published
 from tests.links import FakeLink
 
 _PARTITIONS = 2
-_LONGEST_ROUTING = 2.0
+_LONGEST_APPEND, _LONGEST_ROUTING = 5.0, 2.0
 _PROBE_ANSWER = [(name, b"0") for name in (h.PROBE, h.TABLE_PARTITION, h.TABLE_VERSION, h.GENERATION)]
 
 
@@ -133,6 +133,7 @@ class Cluster:
         self._chance, self._config, self._topics = chance, config, config.topics
         self._channels = defaultdict(lambda: Channel(chance))
         self._tasks = [Channel(chance, _LONGEST_ROUTING) for _ in range(_PARTITIONS)]
+        self._channels["publishes"] = Channel(chance, _LONGEST_APPEND)
         self._owner, self._state = Ownership(), SubscriptionState(Counters())
         self._subscriptions, self._version, self._table = {}, 0, []
         self._ends, self._readers, self.published = [0] * _PARTITIONS, {}, []
@@ -167,9 +168,11 @@ class Cluster:
         ]
         version, partition = self._version, zlib.crc32(record.topic.encode()) % _PARTITIONS
 
+        headers = [*encode_headers(record), *self._state.pending.version(qos)]
+
         def append():
             position = self._next_position(partition)
-            self._tasks[partition](self._route, message, record, position, hits)
+            self._tasks[partition](self._route, message, headers, position, hits)
             self._channels["retained"](acknowledge, RetainedRecord(record, *position, (version,)))
 
         def acknowledge(retained):
@@ -194,12 +197,12 @@ class Cluster:
         self._ends[partition] += 1
         return partition, self._ends[partition] - 1
 
-    def _route(self, message, record, position, hits):
+    def _route(self, message, headers, position, hits):
         message.routed_at = now()
-        routes = sorted({*hits, *(one for one in self._table if matches(one[0], record.topic))})
+        routes = sorted({*hits, *(one for one in self._table if matches(one[0], message.topic))})
         self._chance.shuffle(routes)
-        for filter, kind, target in (one for one in routes if takes(one[1], record.qos)):
-            content = record.payload, _routed(encode_headers(record), record.topic, position, filter)
+        for filter, kind, target in (one for one in routes if takes(one[1], message.qos)):
+            content = message.payload, _routed(headers, message.topic, position, filter)
             if kind == DEVICE:
                 self._channels[kind](self._persisted.append, target.encode(), *content)
             elif kind == APP:

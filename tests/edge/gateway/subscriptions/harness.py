@@ -141,7 +141,6 @@ class Connections(set):
 def edge_context(link, *, exclusive):
     config = SimpleNamespace(
         node="gw1",
-        connection="fake:1",
         denied_filters="nobody",
         denied_reason=0x87,
         exclusive_subscriptions=exclusive,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from contracts import persisted_record, retained_record
-from contracts.publish_record import PublishRecord, encode_headers
+from contracts.publish_record import PublishRecord, encode_headers, routes_version_header
 from contracts.session_event import StoredChange, StoredHistory
 from edge.gateway.matching.history import SubscriptionHistory
 from edge.gateway.matching.local import Subscription
@@ -16,7 +16,7 @@ from tests.edge.gateway.delivery.devices.client import message_headers
 
 def live(offset, qos=1, retain=False):
     record = PublishRecord("a", b"", "p", "gw", qos, retain=retain)
-    return [*encode_headers(record), *message_headers((0, offset))[-3:]]
+    return [*encode_headers(record), routes_version_header({0: 1}), *message_headers((0, offset))[-3:]]
 
 
 def copy(offset, is_new):
