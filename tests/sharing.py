@@ -13,7 +13,14 @@ from tests.suites import SUITES, suite_of
 SEQUENCES = (
     # Two stacks on two cores take about twice as long, or more. The groups that suffer most from a busy machine
     # are last, when the other workers have finished.
-    ("tests/live/", "tests/upgrade/", "tests/live/failures/", "tests/slow_kafka/", "tests/cluster/"),
+    (
+        "tests/live/",
+        "tests/upgrade/",
+        "tests/live/failures/",
+        "tests/bench/chaos/test_run.py",
+        "tests/slow_kafka/",
+        "tests/cluster/",
+    ),
     ("tests/library/test_platforms.py",),
     # A worker's Spark sessions share one JVM, which warms up once.
     ("tests/test_smoke.py", "tests/library/", "tests/sinks/", "tests/routing/"),

@@ -13,13 +13,14 @@ from functools import partial
 from admin.demo.client import Client
 from bench.chaos.deployment import Deployment
 from bench.chaos.faults import KILL, STOP, TERMINATE, Fault, Injection
-from bench.chaos.plan import V5, WILLS, Options
+from bench.chaos.history import CLOSED, NEVER
+from bench.chaos.plan import V5, Options
 from bench.chaos.recovery import Delivery, Exchange, measure_recovery
-from bench.chaos.roamer import CLOSED
 from bench.chaos.run import Chaos, Outcome
 from bench.chaos.timeline import Timeline
+from bench.chaos.verdict import Guarantee
 from bench.secured_kafka import BROKERS, SecuredKafka
-from edge.mqtt.packets import Connect, Subscription
+from edge.mqtt.packets import Connect
 
 BrokerFault = tuple[int, str, float]
 """The broker, the kind of fault, and the seconds for which the broker is unavailable."""
@@ -36,7 +37,10 @@ _PROBE_TOPICS = 16  # enough to reach every partition
 
 
 class BrokerFailures(Chaos):
-    """Clients stay connected and have wills; any disconnect, will, duplicate or restart fails the run."""
+    """Clients stay connected and have wills; any disconnect, will, duplicate or restart fails the run.
+
+    The history has no failures, because that of one broker excuses nothing.
+    """
 
     def __init__(
         self,
@@ -47,20 +51,29 @@ class BrokerFailures(Chaos):
         faults: Sequence[BrokerFault] = ALL_FAULTS,
         warm_up: float = _WARM_UP,
     ) -> None:
-        super().__init__(deployment, replace(options, is_roaming=False), timeline)
+        super().__init__(deployment, replace(options, is_roaming=False, calm=0), timeline)
         self._cluster, self._planned, self._warm_up = cluster, faults, warm_up
         self._probes: list[Exchange] = []
+
+    async def run(self) -> Outcome:
+        """Run, and measure each recovery."""
+        outcome = await super().run()
+        if count := outcome.verdict.rows[Guarantee.NO_DUPLICATES].excused.total():
+            self._timeline.violation(f"the subscribers received {count} duplicates")
+        deliveries = list(self._deliveries())
+        # Messages sent just before a fault are the ones that it holds up longest.
+        periods = itertools.pairwise([*(one.at - _CALM / 2 for one in self._injections), math.inf])
+        for injection, period in zip(self._injections, periods, strict=True):
+            injection.recovery = measure_recovery(self._probes, deliveries, *period)
+        return replace(outcome, problems=self._timeline.violations)
+
+    async def _prepare(self) -> None:
+        """These clients need no shared topic."""
 
     async def _inject_faults(self) -> None:
         await self._components.ready()
         address = self._deployment.stack.mqtt[0]
-        witness = await Client.connect(
-            address.host,
-            address.port,
-            Connect("witness", V5),
-            lambda will: self._timeline.violation(f"false will on {will.topic}"),
-        )
-        await witness.subscribe(Subscription(f"{WILLS}/#", 1))
+        witness = await Client.connect(address.host, address.port, Connect("witness", V5))
         probing = asyncio.create_task(self._probe(witness))
         try:
             await asyncio.sleep(self._warm_up)
@@ -72,7 +85,7 @@ class BrokerFailures(Chaos):
             if witness.ended.done():
                 self._timeline.violation("the witness was disconnected")
             witness.drop()
-        for roamer in self._roamers:
+        for roamer in self._workload.clients:
             for visit in roamer.visits:
                 if visit.end.startswith(CLOSED):
                     self._timeline.violation(f"{roamer.name} was disconnected at {visit.ended_at:.1f} s")
@@ -104,19 +117,11 @@ class BrokerFailures(Chaos):
             witness.publish(f"probe/{number}", qos=1).add_done_callback(partial(record, self._timeline.now()))
             await asyncio.sleep(_PROBE_INTERVAL)
 
-    def _outcome(self) -> Outcome:
-        for subscriber in self._subscribers:
-            if count := subscriber.verdict.again:
-                self._timeline.violation(f"{subscriber.plan.name} received {count} duplicates")
-        deliveries = list(self._deliveries())
-        # Messages sent just before a fault are the ones that it holds up longest.
-        periods = itertools.pairwise([*(one.at - _CALM / 2 for one in self._injections), math.inf])
-        for injection, period in zip(self._injections, periods, strict=True):
-            injection.recovery = measure_recovery(self._probes, deliveries, *period)
-        return super()._outcome()
-
     def _deliveries(self) -> Iterator[Delivery]:
-        for subscriber in self._subscribers:
-            for message, arrival in subscriber.verdict.deliveries:
-                if message.acknowledged_at is not None:
-                    yield Delivery(subscriber.plan.name, message.sent_at, message.acknowledged_at, arrival.at)
+        history = self.context.history
+        for session in history.sessions:
+            for arrival in session.arrivals:
+                if arrival.topic in history.published and arrival.number >= 0 and not arrival.retain:
+                    message = history.published[arrival.topic][arrival.number]
+                    if message.acknowledged_at < NEVER:
+                        yield Delivery(session.client, message.sent_at, message.acknowledged_at, arrival.at)

@@ -17,14 +17,24 @@ from rich.console import Console
 
 from admin.errors import AdminError
 from admin.stack.embedded import StackOptions, embedded_stack
+from bench.chaos.backup import restore_backup
 from bench.chaos.broker_failures import BrokerFailures
 from bench.chaos.deployment import Deployment, relayed_stack, targets_of
 from bench.chaos.faults import schedule
 from bench.chaos.kafka_dump import dump_kafka
 from bench.chaos.plan import GATEWAY_SETTINGS, Options
-from bench.chaos.report import closing_line, faults_table, recovery_table, verdicts_table, write_report
+from bench.chaos.report import (
+    closing_line,
+    faults_table,
+    read_history,
+    recovery_table,
+    verdict_table,
+    write_history,
+    write_report,
+)
 from bench.chaos.run import Chaos, Outcome
 from bench.chaos.timeline import Timeline
+from bench.chaos.verdict import judge
 from bench.secured_kafka import secured_kafka
 from sluicemq.formats.message_topics import DEFAULT_PREFIX
 
@@ -39,7 +49,9 @@ app = typer.Typer(add_completion=False)
 @app.command()
 def chaos(
     seed: Annotated[int, typer.Option(help="Seed for the faults and the clients' moves.")] = 1,
-    duration: Annotated[float, typer.Option(min=10, help="Seconds of traffic and faults.")] = 600.0,
+    duration: Annotated[
+        float, typer.Option(min=10, help="Seconds of faults, after 30 s of traffic without any.")
+    ] = 600.0,
     rate: Annotated[float, typer.Option(min=0.1, help="Messages per second and publisher.")] = 2.0,
     gateways: Annotated[int, typer.Option(min=2, max=16, help="Number of combined gateways.")] = 3,
     edges: Annotated[
@@ -62,19 +74,30 @@ def chaos(
             help="Fail three secured Kafka brokers instead: each gets SIGTERM, kill -9 and 100 s of SIGSTOP.",
         ),
     ] = False,
+    backup: Annotated[
+        bool, typer.Option("--backup", help="Take a backup during the run, then restore and check it.")
+    ] = False,
+    history: Annotated[
+        Path | None,
+        typer.Option(
+            "--judge", exists=True, dir_okay=False, help="Only judge the history.json of a failed run."
+        ),
+    ] = None,
     out: Annotated[Path, typer.Option(help="The report as JSON.", metavar="FILE")] = Path(
         "bench/results/chaos.json"
     ),
 ) -> None:
     """Kill and freeze components and break their Kafka links, under numbered QoS 1 and 2 traffic.
 
-    Clients move between gateways and edges meanwhile. Every delivery is checked for loss, duplication and order.
+    Clients move between gateways and edges meanwhile. What they record is checked against each delivery guarantee.
     A failed run keeps its data folder, with logs, a timeline and the Kafka records as text.
     """
-    if cluster and fault:
-        raise typer.BadParameter("--cluster has a fixed list of faults: omit --fault.")
+    if cluster and (fault or backup):
+        raise typer.BadParameter("--cluster has a fixed list of faults: omit --fault and --backup.")
     console = Console(width=None if sys.stdout.isatty() else 160, highlight=False, markup=False, emoji=False)
-    options = Options(seed, duration, rate=rate, faults=fault or ())
+    if history:
+        raise typer.Exit(0 if _judge(history, console) else 1)
+    options = Options(seed, duration, rate=rate, faults=fault or (), backup=backup)
     try:
         schedule(options, targets_of(gateways, edges))
     except ValueError as error:
@@ -107,32 +130,54 @@ def _run(
     stack_options: StackOptions, options: Options, console: Console, out: Path, *, on_cluster: bool
 ) -> bool:
     data = stack_options.data
-    with ExitStack() as resources:
-        timeline = resources.enter_context(closing(Timeline(data / "logs" / "timeline.log", console.out)))
-        if on_cluster:
-            timeline.announce("Starting three Kafka brokers")
-            cluster = resources.enter_context(secured_kafka(data / "brokers"))
-            stack_options = replace(stack_options, kafka=cluster.restricted(DEFAULT_PREFIX))
-            deployment = Deployment(resources.enter_context(embedded_stack(stack_options, timeline.announce)))
-            outcome = uvloop.run(BrokerFailures(deployment, options, timeline, cluster).run())
-        else:
-            deployment = resources.enter_context(relayed_stack(stack_options, timeline.announce))
-            outcome = uvloop.run(Chaos(deployment, options, timeline).run())
-        _show(outcome, console)
-        write_report(outcome, out)
-        console.print(f"Wrote {out}")
-        if not outcome.holds:
-            write_report(outcome, data / "report.json")
-            dump_kafka(deployment.stack.connection, data / "records", timeline.announce)
-            console.out(
-                f"To trace a message: grep -rwF 'TOPIC#NUMBER' {data}/logs/timeline.log {data}/records"
-            )
+    with closing(Timeline(data / "logs" / "timeline.log", console.out)) as timeline:
+        with ExitStack() as resources:
+            if on_cluster:
+                timeline.announce("Starting three Kafka brokers")
+                cluster = resources.enter_context(secured_kafka(data / "brokers"))
+                stack_options = replace(stack_options, kafka=cluster.restricted(DEFAULT_PREFIX))
+                deployment = Deployment(
+                    resources.enter_context(embedded_stack(stack_options, timeline.announce))
+                )
+                run: Chaos = BrokerFailures(deployment, options, timeline, cluster)
+            else:
+                deployment = resources.enter_context(relayed_stack(stack_options, timeline.announce))
+                run = Chaos(deployment, options, timeline)
+            outcome = uvloop.run(run.run())
+            if not outcome.holds or options.backup:  # This Kafka is gone when the backup is judged.
+                write_history(outcome.history, data / "history.json")
+                dump_kafka(deployment.stack.connection, data / "records", timeline.announce)
+        if backup := outcome.history.backup:
+            try:
+                uvloop.run(restore_backup(run.context, backup, data))
+            except AdminError as error:
+                timeline.violation(str(error))
+            outcome = run.outcome()
+            write_history(outcome.history, data / "history.json")
+    _show(outcome, console)
+    write_report(outcome, out)
+    console.print(f"Wrote {out}")
+    if not outcome.holds:
+        write_report(outcome, data / "report.json")
+        console.out(f"To trace a message: grep -rwF 'TOPIC#NUMBER' {data}/logs/timeline.log {data}/records")
     return outcome.holds
+
+
+def _judge(file: Path, console: Console) -> bool:
+    try:
+        history = read_history(file)
+    except ValueError:
+        problem = f"{file} is no history: give the history.json in a failed run's data folder."
+        raise typer.BadParameter(problem, param_hint="--judge") from None
+    verdict = judge(history)
+    console.print(verdict_table(verdict))
+    console.out("\n".join(verdict.violations))
+    return not verdict.violations
 
 
 def _show(outcome: Outcome, console: Console) -> None:
     console.print((faults_table if outcome.options.is_roaming else recovery_table)(outcome.injections))
-    console.print(verdicts_table(outcome))
+    console.print(verdict_table(outcome.verdict))
     console.out(closing_line(outcome), style="green" if outcome.holds else "bold red")
 
 

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from admin.stack.embedded import Stack
 from admin.stack.gateway import LISTENING
 from admin.stack.router import has_role
+from admin.stack.supervisor import Part
 from bench.chaos.timeline import Timeline
 
 _SECONDS_TO_START = 180.0
@@ -39,6 +40,15 @@ class Components:
         """Send SIGKILL or SIGTERM. The supervisor restarts the component."""
         self._known_exits[name] += 1
         (self._stack.terminate if gracefully else self._stack.kill)(name)
+
+    async def stop(self, name: str) -> None:
+        """Send SIGTERM, and wait until the component has stopped for good."""
+        await asyncio.to_thread(self._stack.supervisor.stop_part, name)
+
+    def start(self, part: Part) -> None:
+        """Start a component after `stop`."""
+        self._stack.supervisor.start(part)
+        self._known_exits[part.name] = 0
 
     @contextmanager
     def starved(self, name: str) -> Iterator[None]:

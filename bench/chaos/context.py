@@ -8,8 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from admin.errors import AdminError
-from bench.chaos.deployment import Deployment
-from bench.chaos.messages import Published
+from bench.chaos.history import History
 from bench.chaos.plan import Options
 from bench.chaos.timeline import Timeline
 
@@ -24,12 +23,15 @@ class StuckError(AdminError):
 class RunContext:
     """The shared state of a run."""
 
-    deployment: Deployment
     options: Options
     timeline: Timeline
-    published: Published
+    history: History
     is_roaming: bool = False
-    """Whether clients currently reconnect at random."""
+    """Whether clients currently reconnect and change their subscriptions at random."""
+    round_trip: float = 0.0
+    """The seconds that a fault adds to every Kafka request. Clients wait longer accordingly."""
+    least_pause: float = 0.0
+    """Slows all subscribers with Receive Maximum 1 down to one message in so many seconds."""
     draining: asyncio.Event = field(default_factory=asyncio.Event)
     """Set after the last fault: clients stop publishing, and offline ones reconnect."""
 

@@ -7,8 +7,9 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 
 from admin.stack.embedded import Stack, StackOptions, embedded_stack
-from admin.stack.gateway import MqttAddress, node_ids
+from admin.stack.gateway import node_ids
 from admin.stack.supervisor import Part
+from bench.chaos.history import Node
 from bench.relay import KafkaRelay
 
 LEASE_SECONDS = 15
@@ -26,11 +27,18 @@ class Deployment:
     """By component."""
     spools: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """By spooling edge, the QoS levels of persistent sessions that it acknowledges from its spool."""
+    parts: Mapping[str, Part] = field(default_factory=dict)
+    """By component, how to start it again."""
 
     @property
-    def round_trip(self) -> float:
-        """The seconds that the slowest Kafka link adds to a request."""
-        return max((relay.round_trip for relay in self.relays.values()), default=0.0)
+    def nodes(self) -> dict[str, Node]:
+        """Where clients can connect."""
+        return {
+            one.node: Node(
+                one.host, one.port, one.node.startswith("edge"), tuple(self.spools.get(one.node, ()))
+            )
+            for one in self.stack.mqtt
+        }
 
     @contextmanager
     def slowed(self, round_trip: float) -> Iterator[None]:
@@ -42,12 +50,6 @@ class Deployment:
         finally:
             for relay in self.relays.values():
                 relay.round_trip = 0.0
-
-    def addresses(self, home: str | None = None) -> list[MqttAddress]:
-        """Where a client may connect. An edge that spools QoS 2 requires that its clients use no other node."""
-        if home:
-            return [address for address in self.stack.mqtt if address.node == home]
-        return [address for address in self.stack.mqtt if 2 not in self.spools.get(address.node, ())]
 
 
 def targets_of(gateways: int, edges: int) -> dict[str, list[str]]:
@@ -68,6 +70,7 @@ def relayed_stack(options: StackOptions, on_event: Callable[[str], None]) -> Ite
     targets = targets_of(options.gateways, options.edges)
     spools = {edge: [1] for edge in targets["spool"]} | {edge: [1, 2] for edge in targets["spool-qos2"]}
     relays: dict[str, KafkaRelay] = {}
+    parts: dict[str, Part] = {}
 
     def customize(part: Part) -> Part:
         command, environment = list(part.command), dict(part.environment)
@@ -77,9 +80,10 @@ def relayed_stack(options: StackOptions, on_event: Callable[[str], None]) -> Ite
         if part.name in spools:
             command += ["--spool", str(options.data / "spools" / part.name)]
             environment["SLUICEMQ_SPOOL_QOS2"] = "true" if 2 in spools[part.name] else "false"
-        return replace(part, command=command, environment=environment)
+        parts[part.name] = replace(part, command=command, environment=environment)
+        return parts[part.name]
 
     settings = {**options.gateway_settings, "SLUICEMQ_LEASE_SEC": str(LEASE_SECONDS)}
     options = replace(options, customize=customize, gateway_settings=settings)
     with ExitStack() as running_relays, embedded_stack(options, on_event) as stack:
-        yield Deployment(stack, targets, relays, spools)
+        yield Deployment(stack, targets, relays, spools, parts)

@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from bench.chaos.history import EDGE, STORE
 from bench.chaos.plan import Options
 from bench.chaos.recovery import Recovery
 
@@ -27,17 +28,29 @@ SLOW = "slow"
 """Every component's Kafka link has a round trip of a second."""
 STARVE = "starve"
 """SIGSTOP and SIGCONT in quick succession, which leave the component a tenth of the time."""
+HANDOVER = "handover"
+"""A share dispatcher's link stalls during a write, and returns while its successor catches up."""
+REMOVE = "remove"
+"""`nodes drain`, a stop and `nodes remove`. The node is then added again."""
+ROLLBACK = "rollback"
+"""The store is replaced by an older replica."""
+DENY = "deny"
+"""The store denies a command in the middle of a write."""
+
+SEEDS_FOR_ALL = 5
+"""So many consecutive seeds begin with every fault between them."""
 
 _KINDS = {
-    "gateway": (KILL, STOP, STARVE, STALL, RESET, OUTAGE),
-    "edge": (KILL, STOP, STARVE, STALL, RESET, OUTAGE),
+    "gateway": (KILL, STOP, STARVE, STALL, RESET, OUTAGE, HANDOVER, REMOVE),
+    "edge": (KILL, STOP, STARVE, STALL, RESET, OUTAGE, REMOVE),
     "spool": (KILL, STOP, STALL, RESET, OUTAGE, OFFLINE_KILL),
     "spool-qos2": (KILL, STALL, OUTAGE, OFFLINE_KILL),
     "router": (KILL, TERMINATE, STOP, BRIEF_STOP, STARVE, STALL, RESET),
     "sink": (KILL, STOP, STARVE, STALL, RESET),
     "kafka": (KILL, STOP, STARVE, SLOW),
-    "valkey": (KILL, STOP),
+    "valkey": (KILL, STOP, ROLLBACK, DENY),
 }
+_ROLES = {"spool": EDGE, "spool-qos2": EDGE, "valkey": STORE}
 
 
 @dataclass(frozen=True)
@@ -49,6 +62,11 @@ class Fault:
 
     def __str__(self) -> str:
         return f"{self.target}:{self.kind}"
+
+    @property
+    def role(self) -> str:
+        """The target's role in a history."""
+        return _ROLES.get(self.target, self.target)
 
 
 @dataclass
@@ -69,6 +87,12 @@ class Injection:
     """Messages that the edge both received and acknowledged without its link."""
     delivered_meanwhile: int = 0
     """Messages both sent and delivered while Kafka was slow or the component was starved."""
+    successor: str = ""
+    """The coordinator that took over a share group."""
+    bytes_lost: int = 0
+    """The writes that the store's replica lacked."""
+    denied: Sequence[str] = ()
+    """The store's commands that failed."""
     failover_seconds: float | None = None
     """Until the standby was active and a new message had been delivered."""
     recovery: Recovery | None = None
@@ -85,10 +109,14 @@ class Injection:
             "clients moved": self.clients_moved,
             "acknowledged offline": self.acknowledged_offline,
             "delivered meanwhile": self.delivered_meanwhile,
+            "bytes of writes lost": self.bytes_lost,
         }
         effects = [f"{count} {name}" for name, count in counts.items() if count]
         if self.caught_qos2:
             effects.append("caught a QoS 2 write")
+        if self.successor:
+            effects.append(f"{self.successor} took over")
+        effects += [f"{command} failed" for command in self.denied]
         if self.failover_seconds is not None:
             effects.append(f"failover in {self.failover_seconds:.1f} s")
         return ", ".join(effects)
@@ -108,7 +136,10 @@ def schedule(options: Options, targets: Mapping[str, Sequence[str]]) -> Iterator
     faults = all_faults(targets)
     if not options.faults:
         choice = options.random("schedule")
-        return (fault for _ in itertools.count() for fault in choice.sample(faults, len(faults)))
+        # A short run has time for only a part of a round, so each seed has its own part first.
+        own = faults[options.seed % SEEDS_FOR_ALL :: SEEDS_FOR_ALL]
+        parts = itertools.cycle((own, [fault for fault in faults if fault not in own]))
+        return (fault for part in parts for fault in choice.sample(part, len(part)))
     by_name = {str(fault): fault for fault in faults}
     try:
         return iter([by_name[name] for name in options.faults])

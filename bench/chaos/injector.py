@@ -8,17 +8,23 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from itertools import takewhile
 
+from bench.chaos.commands import CommandError, sluicemq
 from bench.chaos.components import Components
 from bench.chaos.context import RunContext, until
-from bench.chaos.deployment import LEASE_SECONDS
+from bench.chaos.deployment import LEASE_SECONDS, Deployment
 from bench.chaos.faults import (
     BRIEF_STOP,
+    DENY,
+    HANDOVER,
     KILL,
     OFFLINE_KILL,
     OUTAGE,
+    REMOVE,
     RESET,
+    ROLLBACK,
     SLOW,
     STALL,
     STARVE,
@@ -28,8 +34,10 @@ from bench.chaos.faults import (
     Injection,
     schedule,
 )
-from bench.chaos.messages import Message
+from bench.chaos.history import NEVER, Failure, Message
+from bench.chaos.plan import QOS_1_GROUP
 from bench.chaos.roamer import Roamer
+from bench.chaos.store_faults import Replica, denying
 
 # Ranges in seconds.
 _BETWEEN_FAULTS = (1.0, 4.0)
@@ -43,9 +51,18 @@ _DURATIONS = {
     OFFLINE_KILL: (2.0, 6.0),
     SLOW: (20.0, 40.0),  # Beyond the lease and every session timeout.
     STARVE: (10.0, 20.0),
+    HANDOVER: (0.0, 2.0),  # From the successor's first write.
+    REMOVE: (2.0, 6.0),
+    ROLLBACK: (1.0, 12.0),  # From the first write that the replica misses; the sink writes every 5 s.
+    DENY: (0.0, 6.0),  # For each command, from its first failure.
 }
 _KAFKA_STOP = (1.0, 8.0)
 _SLOW_ROUND_TRIP = 1.0
+_SUCCESSOR_ROUND_TRIP, _CATCH_UP_SECONDS = 0.2, 5.0
+"""A successor's link is slow until the former dispatcher has had time to rejoin."""
+_DENIED = ("xdel", "pexpire")
+"""A batch needs one before it adds a client's messages with XADD, and the other afterwards."""
+_RETRY_SECONDS = 2.0
 _AIM_SECONDS = 3.0
 _LOST_SECONDS = 0.3
 """A reset discards the traffic of this long, so that some requests have succeeded without a response."""
@@ -54,10 +71,12 @@ _LOST_SECONDS = 0.3
 class Injector:
     """Runs the fault schedule."""
 
-    def __init__(self, context: RunContext, components: Components, roamers: Sequence[Roamer]) -> None:
+    def __init__(
+        self, context: RunContext, deployment: Deployment, components: Components, roamers: Sequence[Roamer]
+    ) -> None:
         self._context = context
         self._timeline = context.timeline
-        self._deployment = context.deployment
+        self._deployment = deployment
         self._components = components
         self._roamers = roamers
         self._choice = context.options.random("faults")
@@ -76,11 +95,15 @@ class Injector:
                 return
             injection = Injection(fault, await self._choose_component(fault), timeline.now())
             timeline.announce(str(injection))
+            failure = Failure(fault.role, injection.component, injection.at)
+            if fault.kind != REMOVE:  # A normal procedure excuses nothing.
+                self._context.history.failures.append(failure)
             await self._inject(injection)
             timeline.record(f"{injection} is lifted")
             async with self._context.expecting(f"deliveries to resume after {injection}"):
                 await self._new_delivery()
-            injection.lasted = timeline.now() - injection.at
+            failure.ended_at = timeline.now()
+            injection.lasted = failure.ended_at - injection.at
             timeline.announce(f"  over after {injection.lasted:.1f} s. {injection.effects}".rstrip())
             yield injection
 
@@ -89,37 +112,124 @@ class Injector:
             await self._components.ready(*self._deployment.stack.routers)
             async with self._context.expecting("exactly one active router"):
                 return await self._components.active_router()
+        if fault.kind == HANDOVER:
+            return await self._stall_dispatcher(self._deployment.targets[fault.target])
         component = self._choice.choice(self._deployment.targets[fault.target])
         # A starting component exits if Kafka or the store is unavailable.
         await self._components.ready(*([] if fault.target in ("kafka", "valkey") else [component]))
         return component
 
     async def _inject(self, injection: Injection) -> None:
-        kind, component, stack = injection.fault.kind, injection.component, self._deployment.stack
-        if kind in (KILL, TERMINATE):
-            self._components.end(component, gracefully=kind == TERMINATE)
-            await self._expect_failover(injection)
-            if injection.fault.target not in ("router", "sink"):
-                await self._components.ready(component)
-        elif kind in (STOP, BRIEF_STOP):
-            stack.pause(component)
-            try:
-                await self._hold(injection)
-            finally:
-                stack.resume(component)
-        elif kind == SLOW:
-            with self._deployment.slowed(_SLOW_ROUND_TRIP):
-                await self._hold(injection)
-                async with self._context.expecting("a new message to be delivered while Kafka is slow"):
-                    await self._new_delivery()
-            injection.delivered_meanwhile = self._delivered(injection.at)
-        elif kind == STARVE:
-            with self._components.starved(component):
-                await self._hold(injection)
-            injection.delivered_meanwhile = self._delivered(injection.at)
-        else:
-            await self._break_link(injection)
-            await self._components.ready(component)
+        methods = {
+            KILL: self._end,
+            TERMINATE: self._end,
+            STOP: self._freeze,
+            BRIEF_STOP: self._freeze,
+            SLOW: self._slow_kafka,
+            STARVE: self._starve,
+            HANDOVER: self._hand_over,
+            REMOVE: self._remove,
+            ROLLBACK: self._roll_back,
+            DENY: self._deny,
+        }
+        await methods.get(injection.fault.kind, self._break_link)(injection)
+
+    async def _end(self, injection: Injection) -> None:
+        self._components.end(injection.component, gracefully=injection.fault.kind == TERMINATE)
+        await self._expect_failover(injection)
+        if injection.fault.target not in ("router", "sink"):
+            await self._components.ready(injection.component)
+
+    async def _freeze(self, injection: Injection) -> None:
+        self._deployment.stack.pause(injection.component)
+        try:
+            await self._hold(injection)
+        finally:
+            self._deployment.stack.resume(injection.component)
+
+    async def _slow_kafka(self, injection: Injection) -> None:
+        self._context.round_trip = _SLOW_ROUND_TRIP
+        with self._deployment.slowed(_SLOW_ROUND_TRIP):
+            await self._hold(injection)
+            async with self._context.expecting("a new message to be delivered while Kafka is slow"):
+                await self._new_delivery()
+        self._context.round_trip = 0.0
+        injection.delivered_meanwhile = self._delivered(injection.at)
+
+    async def _starve(self, injection: Injection) -> None:
+        with self._components.starved(injection.component):
+            await self._hold(injection)
+        injection.delivered_meanwhile = self._delivered(injection.at)
+
+    async def _stall_dispatcher(self, gateways: Sequence[str]) -> str:
+        """Stall the link of the first gateway that dispatches a message of a share group, and return that gateway."""
+        relays, dispatcher = {name: self._deployment.relays[name] for name in gateways}, ""
+        for relay in relays.values():
+            relay.stall_at(self._deployment.stack.topics.persisted.encode(), QOS_1_GROUP.encode(), b"/q1#")
+        try:
+            async with self._context.expecting(f"one of {', '.join(gateways)} to dispatch {QOS_1_GROUP}"):
+                await until(lambda: any(relay.is_stalled for relay in relays.values()))
+            dispatcher = next(name for name, relay in relays.items() if relay.is_stalled)
+        finally:
+            for name in relays.keys() - {dispatcher}:
+                relays[name].resume()
+        return dispatcher
+
+    async def _hand_over(self, injection: Injection) -> None:
+        relays = self._deployment.relays
+        others = [name for name in self._deployment.targets["gateway"] if name != injection.component]
+        with relays[injection.component].stalled():
+            injection.successor = await self._stall_dispatcher(others)
+            successor = relays[injection.successor]
+            successor.round_trip = _SUCCESSOR_ROUND_TRIP
+            successor.resume()
+            await self._wait(HANDOVER)
+        await asyncio.sleep(_CATCH_UP_SECONDS)
+        successor.round_trip = 0.0
+
+    async def _remove(self, injection: Injection) -> None:
+        node, command = injection.component, partial(sluicemq, self._timeline, self._deployment.stack.kafka)
+
+        async def insist(*arguments: str) -> None:
+            """The commands go by the node's last report and its lease, which lag."""
+            async with self._context.expecting(f"`sluicemq {' '.join(arguments)}` to succeed"):
+                while True:
+                    with suppress(CommandError):
+                        return await command(*arguments)
+                    await asyncio.sleep(_RETRY_SECONDS)
+
+        injection.clients_moved = sum(one.is_ready and one.node == node for one in self._roamers)
+        await insist("nodes", "drain", node, "--wait")
+        await self._components.stop(node)
+        await insist("nodes", "remove", node)
+        async with self._context.expecting(f"deliveries without {node}"):
+            await self._new_delivery()
+        await self._wait(REMOVE)
+        role = "edge" if injection.fault.target == "edge" else "combined"
+        await command("topics", "create", "--node", node, "--role", role)
+        self._components.start(self._deployment.parts[node])
+        await self._components.ready(node)
+
+    async def _roll_back(self, injection: Injection) -> None:
+        replica = Replica(self._deployment.stack.data / injection.component)
+        async with self._context.expecting("a write to the store"):
+            await until(lambda: replica.lag > 0)
+        await self._wait(ROLLBACK)
+        injection.bytes_lost = replica.lag
+        replica.promote()
+        await self._end(injection)
+
+    async def _deny(self, injection: Injection) -> None:
+        injection.denied = self._choice.choice(_DENIED), "xadd"
+        for command in injection.denied:
+            async with (
+                self._context.expecting(f"the sink to need {command}"),
+                denying(str(self._deployment.stack.store), command),
+            ):
+                await self._wait(DENY)
+
+    async def _wait(self, kind: str) -> None:
+        await asyncio.sleep(self._choice.uniform(*_DURATIONS[kind]))
 
     async def _break_link(self, injection: Injection) -> None:
         component = injection.component
@@ -131,8 +241,9 @@ class Injector:
                 self._components.end(component)
                 await self._components.listening(component)
                 await self._expect_spooling(component, self._timeline.now())
-                await asyncio.sleep(self._choice.uniform(*_DURATIONS[OFFLINE_KILL]))
+                await self._wait(OFFLINE_KILL)
             injection.acknowledged_offline = len(self._spooled(component, injection.at))
+        await self._components.ready(component)
 
     @asynccontextmanager
     async def _link_down(self, injection: Injection) -> AsyncIterator[None]:
@@ -165,7 +276,7 @@ class Injector:
         seconds = self._choice.uniform(
             *(_KAFKA_STOP if (node, kind) == ("kafka", STOP) else _DURATIONS[kind])
         )
-        clients = [one for one in self._roamers if one.is_ready and one.node == node and one.can_roam]
+        clients = [one for one in self._roamers if one.is_ready and one.node == node and not one.plan.home]
         if kind not in (BRIEF_STOP, STARVE):
             await self._expect_failover(injection)
         await asyncio.sleep(delay := self._choice.uniform(*_BEFORE_MOVING))
@@ -173,7 +284,7 @@ class Injector:
             if index % 3 and client.node == node:
                 client.move()
         await asyncio.sleep(seconds - delay)
-        injection.clients_moved = sum(client.visits[-1].gateway != node for client in clients)
+        injection.clients_moved = sum(client.visits[-1].node != node for client in clients)
 
     async def _expect_failover(self, injection: Injection) -> None:
         standbys = [router for router in self._deployment.stack.routers if router != injection.component]
@@ -193,11 +304,11 @@ class Injector:
         await until(lambda: self._delivered(since) > 0)
 
     def _delivered(self, since: float) -> int:
-        return sum(message.delivered_at is not None for message in self._sent(since))
+        return sum(message.delivered_at < NEVER for message in self._sent(since))
 
     def _spooled(self, edge: str, since: float) -> list[Message]:
         return [message for message in self._sent(since) if message.spooled_by == edge]
 
     def _sent(self, since: float) -> Iterator[Message]:
-        for messages in self._context.published.values():
+        for messages in self._context.history.published.values():
             yield from takewhile(lambda message: message.sent_at > since, reversed(messages))

@@ -1,13 +1,14 @@
-"""The options of a run, its publishers and subscribers, and what each must receive. Pure data."""
+"""The options of a run, and its clients. Pure data."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, replace
+from itertools import product
 from random import Random
 
+from bench.chaos.history import Node
 from edge.mqtt.protocol import ProtocolVersion
-from sluicemq.formats.topics import matches, parse_share
 
 V4, V5 = ProtocolVersion.V3_1_1, ProtocolVersion.V5
 _ROOT = "chaos"
@@ -18,6 +19,13 @@ GATEWAY_SETTINGS = {"SLUICEMQ_APPLICATION_CLIENTS": f"{_APPLICATION}.*"}
 """Identifies APPLICATION clients by their id."""
 _GROUPS = 4
 """Publishers are divided into groups, so that subscribers receive different messages."""
+RETAINED_FILTER = "state/#"
+"""Matches the topics that have retained values."""
+QOS_1_GROUP = f"$share/qos1/{_ROOT}/0/+/q1"
+"""A share group of DEVICEs, whose dispatcher writes without transactions."""
+APPLICATIONS_FILTER = f"{_ROOT}/3/3/#"
+"""The cluster needs `sluicemq share create` for it."""
+_SLOW = 0.25  # seconds per message: about what a slow subscriber is sent, so its queue comes and goes
 
 
 @dataclass(frozen=True)
@@ -27,6 +35,8 @@ class Options:
     seed: int = 1
     seconds: float = 600.0
     """No fault starts after this time. The final drain is extra."""
+    calm: float = 30.0
+    """Seconds of traffic before that time begins. No failure excuses anything in them."""
     publishers: int = 20
     rate: float = 2.0
     """Messages per second and publisher."""
@@ -35,9 +45,11 @@ class Options:
     timeout: float = 120.0
     """Timeout in seconds for a recovery, and for each step of the final drain."""
     is_roaming: bool = True
-    """Whether clients reconnect at random; otherwise they stay connected and have wills."""
+    """Whether clients reconnect and change subscriptions at random; otherwise they stay, and all have wills."""
     faults: Sequence[str] = ()
     """TARGET:KIND of faults to inject once each, in order. Empty: all faults, shuffled by the seed."""
+    backup: bool = False
+    """Whether to take a backup between two faults."""
 
     def random(self, user: str) -> Random:
         """A generator for one user, whose choices then do not depend on the timing of the others."""
@@ -45,81 +57,177 @@ class Options:
 
 
 @dataclass(frozen=True)
-class PublisherPlan:
-    """A publisher with a persistent session. Each topic has its own sequence numbers."""
+class ClientPlan:
+    """A client that only connects and leaves."""
 
     name: str
     version: ProtocolVersion
-    topics: tuple[tuple[str, int], ...]
-    """(topic, QoS)."""
+    _: KW_ONLY
+    is_persistent: bool = True
+    online: tuple[float, float] = (2.0, 20.0)
+    """The range of seconds for which it stays."""
+    offline: tuple[float, float] = (0.0, 8.0)
     home: str | None = None
     """The only node that it connects to; None if it roams."""
+    has_will: bool = False
+    pause: float | None = None
+    """If set, it has Receive Maximum 1 and waits so many seconds before it acknowledges the next message."""
 
 
 @dataclass(frozen=True)
-class SubscriberPlan:
-    """One subscriber."""
+class PublisherPlan(ClientPlan):
+    """A publisher. Each topic has its own sequence numbers."""
 
-    name: str
+    topics: tuple[tuple[str, int], ...]
+    """(topic, QoS)."""
+    _: KW_ONLY
+    online: tuple[float, float] = (10.0, 60.0)
+    offline: tuple[float, float] = (0.0, 1.0)
+    pace: float = 1.0
+    """Its rate, as a multiple of `Options.rate`."""
+    retained: float = 0.0
+    """The share of its messages that have RETAIN."""
+    delay: int = 0
+    """Seconds for `$delayed/`."""
+
+
+@dataclass(frozen=True)
+class SubscriberPlan(ClientPlan):
+    """A subscriber, with the subscription that each of its sessions begins with."""
+
     filter: str
-    """Only one, so that no message matches twice."""
     qos: int
-    is_persistent: bool
-    version: ProtocolVersion
-
-    def wanted(self, topics: Mapping[str, int]) -> dict[str, int]:
-        """Given the publish QoS of all topics, return the delivery QoS of the matching ones."""
-        share = parse_share(self.filter)
-        filter = share.filter if share else self.filter
-        return {topic: min(qos, self.qos) for topic, qos in topics.items() if matches(filter, topic)}
+    _: KW_ONLY
+    changes: tuple[tuple[str, int | None], ...] = ()
+    """(filter, QoS) of the changes that it chooses from while connected; None unsubscribes."""
+    between_changes: tuple[float, float] = (2.0, 8.0)
 
 
-def publisher_plans(count: int) -> list[PublisherPlan]:
-    """The roaming publishers; half of them use MQTT 5."""
-    return [
-        PublisherPlan(f"publisher-{number}", V5 if number % 2 else V4, _topics(number, str(number), (1, 2)))
-        for number in range(count)
+def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
+    """All clients of a run."""
+    plans = [*_steady_subscribers(), *_publishers(options.publishers, nodes)]
+    witness = SubscriberPlan("device-wills", V5, f"{WILLS}/#", 2)
+    if options.is_roaming:
+        return [*plans, *_members(), *_changers(), *_retained_readers(), *_delayed(), *_with_wills(), witness]
+    plans += [  # Groups of one member, which must get everything as long as it stays connected.
+        SubscriberPlan("shared-device", V5, f"$share/devices/{_ROOT}/0/#", 2),
+        SubscriberPlan("shared-clean", V5, f"$share/clean/{_ROOT}/1/#", 1, is_persistent=False),
     ]
+    return [*(replace(plan, has_will=True) for plan in plans), witness]
 
 
-def resident_plans(edge: str, levels: Sequence[int]) -> list[PublisherPlan]:
-    """Two publishers that use only one spooling edge, at the QoS levels that it acknowledges offline."""
-    return [
-        PublisherPlan(f"resident-{edge}-{number}", version, _topics(number, edge, levels), edge)
-        for number, version in enumerate((V4, V5))
-    ]
+def _publishers(count: int, nodes: Mapping[str, Node]) -> Iterator[ClientPlan]:
+    """Roaming ones, one of retained values, and two for each spooling edge at the QoS that it acknowledges offline."""
+    for number in range(count):
+        yield PublisherPlan(
+            f"publisher-{number}", V5 if number % 2 else V4, _topics(number, str(number), (1, 2))
+        )
+    states = tuple((f"state/{number}", qos) for number, qos in enumerate((1, 1, 1, 1, 1, 2)))
+    yield PublisherPlan("publisher-state", V5, states, retained=0.3)
+    for edge, node in nodes.items():
+        for number, version in enumerate((V4, V5) if node.spools else ()):
+            yield PublisherPlan(
+                f"resident-{edge}-{number}", version, _topics(number, edge, node.spools), home=edge
+            )
 
 
 def _topics(number: int, name: str, levels: Sequence[int]) -> tuple[tuple[str, int], ...]:
     return tuple((f"{_ROOT}/{number % _GROUPS}/{name}/q{qos}", qos) for qos in levels)
 
 
-def subscriber_plans() -> list[SubscriberPlan]:
+def _steady_subscribers() -> Iterator[ClientPlan]:
     """Persistent DEVICEs, persistent APPLICATIONs and clean subscribers, with filters of each kind."""
-    plans = []
     for group in range(_GROUPS):
         version, other = (V5, V4) if group % 2 else (V4, V5)
-        plans.append(SubscriberPlan(f"device-{group}", f"{_ROOT}/{group}/#", 2, True, version))
-        plans.append(SubscriberPlan(f"clean-{group}", f"{_ROOT}/{group}/+/q2", 2, False, other))
-        plans.append(SubscriberPlan(f"{_APPLICATION}{group}", f"{_ROOT}/{group}/#", 2, True, other))
-    return [
-        *plans,
-        SubscriberPlan("device-exact", f"{_ROOT}/0/0/q2", 2, True, V5),
-        SubscriberPlan("device-plus", f"{_ROOT}/+/+/q2", 2, True, V4),
-        SubscriberPlan("device-all", f"{_ROOT}/#", 1, True, V5),
-        SubscriberPlan(f"{_APPLICATION}all", f"{_ROOT}/#", 1, True, V4),
-        SubscriberPlan("clean-all", f"{_ROOT}/#", 1, False, V4),
-    ]
+        yield SubscriberPlan(f"device-{group}", version, f"{_ROOT}/{group}/#", 2)
+        yield SubscriberPlan(f"clean-{group}", other, f"{_ROOT}/{group}/+/q2", 2, is_persistent=False)
+        yield SubscriberPlan(f"{_APPLICATION}{group}", other, f"{_ROOT}/{group}/#", 2)
+    yield SubscriberPlan("device-exact", V5, f"{_ROOT}/0/0/q2", 2)
+    yield SubscriberPlan("device-plus", V4, f"{_ROOT}/+/+/q2", 2)
+    yield SubscriberPlan("device-all", V5, f"{_ROOT}/#", 1)
+    yield SubscriberPlan(f"{_APPLICATION}all", V4, f"{_ROOT}/#", 1)
+    yield SubscriberPlan("clean-all", V4, f"{_ROOT}/#", 1, is_persistent=False)
+    yield SubscriberPlan("clean-state", V4, RETAINED_FILTER, 2, is_persistent=False)
+    # These are away for several of the sink's batches, so their messages come from the store, or are in a backup.
+    for name in ("device-away", f"{_APPLICATION}away"):
+        yield SubscriberPlan(name, V5, f"{_ROOT}/1/1/#", 2, online=(2.0, 5.0), offline=(20.0, 50.0))
 
 
-def shared_subscriber_plans() -> list[SubscriberPlan]:
-    """Groups of one member, which must get everything as long as it stays connected."""
-    return [
-        SubscriberPlan("shared-device", f"$share/devices/{_ROOT}/0/#", 2, True, V5),
-        SubscriberPlan("shared-clean", f"$share/clean/{_ROOT}/1/#", 1, False, V5),
-    ]
+def _members() -> Iterator[ClientPlan]:
+    """In each share group, the first member never unsubscribes, so that the group lasts."""
+    for name, group, qos, pause in (
+        ("member-qos1", QOS_1_GROUP, 1, _SLOW),
+        ("member-qos2", f"$share/qos2/{_ROOT}/1/+/q2", 2, _SLOW * 2),
+        (f"{_APPLICATION}member", f"$share/apps/{APPLICATIONS_FILTER}", 2, _SLOW * 4),
+    ):
+        yield SubscriberPlan(f"{name}-0", V5, group, qos, pause=0.0, online=(5.0, 40.0))
+        yield SubscriberPlan(
+            f"{name}-1",
+            V5,
+            group,
+            qos,
+            pause=pause,
+            online=(2.0, 12.0),
+            offline=(2.0, 14.0),
+            changes=_rejoining(group, qos),
+        )
+    group = f"$share/mixed/{_ROOT}/2/2/#"
+    yield SubscriberPlan("member-mixed-0", V4, group, 2)
+    for qos, version in ((1, V4), (2, V5)):
+        yield SubscriberPlan(
+            f"member-mixed-{qos}", version, group, qos, is_persistent=False, changes=_rejoining(group, qos)
+        )
 
 
-def topics_of(publishers: Iterable[PublisherPlan]) -> dict[str, int]:
-    """The publish QoS of every topic."""
-    return {topic: qos for publisher in publishers for topic, qos in publisher.topics}
+def _rejoining(filter: str, qos: int) -> tuple[tuple[str, int | None], ...]:
+    return (filter, None), (filter, qos), (filter, qos)
+
+
+def _changers() -> Iterator[ClientPlan]:
+    """Each keeps one filter at a changing QoS, while two that overlap it come and go."""
+    clients = (("device-", V5, 1), ("device-", V4, 2), (_APPLICATION, V5, 2), ("clean-", V5, 2))
+    for group, (kind, version, published_qos) in enumerate(clients):
+        kept = f"{_ROOT}/{group}/{group}/q{published_qos}"
+        others = f"{_ROOT}/{group}/{group}/#", f"{_ROOT}/{group}/+/q{published_qos}"
+        # Weighted so that the highest QoS is 0 about a quarter of the time.
+        changes = (*product([kept], (0, 0, 0, 0, 1, 2)), *product(others, (None, None, None, 0, 1, 2)))
+        yield SubscriberPlan(
+            f"{kind}changing-{group}",
+            version,
+            kept,
+            0,
+            is_persistent=kind != "clean-",
+            online=(10.0, 40.0),
+            offline=(0.0, 4.0),
+            changes=changes,
+            between_changes=(0.1, 2.0),
+        )
+
+
+def _retained_readers() -> Iterator[ClientPlan]:
+    state, rejoining = RETAINED_FILTER, _rejoining(RETAINED_FILTER, 1)
+    yield SubscriberPlan(
+        "clean-state-slow", V5, state, 1, is_persistent=False, pause=_SLOW, changes=rejoining
+    )
+    yield SubscriberPlan("device-state-slow", V5, state, 1, pause=_SLOW, changes=rejoining)
+    yield SubscriberPlan(
+        f"{_APPLICATION}state", V4, state, 2, changes=((state, 2),), between_changes=(5.0, 15.0)
+    )
+
+
+def _delayed() -> Iterator[ClientPlan]:
+    yield PublisherPlan("publisher-delayed", V5, (("later/q1", 1), ("later/q2", 2)), pace=0.25, delay=4)
+    yield SubscriberPlan("device-delayed", V5, "later/#", 2, pause=0.0)
+
+
+def _with_wills() -> Iterator[ClientPlan]:
+    """They have no traffic, because a socket that is closed with unread data can lose its DISCONNECT."""
+    for number in range(6):
+        yield ClientPlan(
+            f"will-{number}",
+            V5 if number % 2 else V4,
+            is_persistent=number < 2,
+            has_will=True,
+            online=(3.0, 30.0),
+            offline=(0.0, 2.0),
+        )

@@ -5,22 +5,21 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
+from pydantic import TypeAdapter
 from rich.table import Column, Table
 
 from bench.chaos.faults import Injection
+from bench.chaos.history import History
 from bench.chaos.recovery import GOAL
-from bench.chaos.roamer import role_changes
 from bench.chaos.run import Outcome
-from bench.chaos.verdict import FINDING_KINDS
+from bench.chaos.verdict import Verdict
 
-_MAX_FINDINGS = 200
-"""Per subscriber in the JSON file. The timeline has all of them."""
 _MAX_VIOLATIONS = 5
-"""In the closing line."""
+"""Printed for each guarantee. One defect can cause thousands."""
 
 
 def faults_table(injections: Sequence[Injection]) -> Table:
@@ -46,53 +45,52 @@ def recovery_table(injections: Sequence[Injection]) -> Table:
     return table
 
 
-def verdicts_table(outcome: Outcome) -> Table:
-    """A row for each subscriber."""
-    table = Table(
-        Column("subscriber"),
-        *(
-            Column(name, justify="right")
-            for name in (
-                "connections",
-                "role changes",
-                "delivered",
-                "of",
-                "QoS 1 repeats",
-                "overtaken",
-                *FINDING_KINDS,
-            )
-        ),
-        title="Deliveries",
-    )
-    for verdict in outcome.verdicts:
+def verdict_table(verdict: Verdict) -> Table:
+    """A row for each guarantee."""
+    counts = (Column(name, justify="right") for name in ("checked", "violations"))
+    table = Table("guarantee", *counts, "cases", "documented exceptions")
+    for guarantee, row in verdict.rows.items():
         table.add_row(
-            verdict.name,
-            str(len(outcome.visits[verdict.name])),
-            str(role_changes(outcome.visits[verdict.name])),
-            f"{verdict.delivered:,}",
-            f"{verdict.expected:,}",
-            f"{verdict.again:,}",
-            f"{verdict.overtaken:,}",
-            *(f"{verdict.count(kind):,}" for kind in FINDING_KINDS),
-            style="bold red" if verdict.findings else None,
+            guarantee,
+            f"{row.checked.total():,}",
+            f"{len(row.violations):,}",
+            _listed(row.checked),
+            _listed(row.excused),
+            style="bold red" if row.violations or not row.checked else None,
         )
     return table
 
 
+def _listed(counts: Counter[str]) -> str:
+    return "\n".join(f"{name}: {count:,}" for name, count in counts.most_common())
+
+
+def first_violations(verdict: Verdict) -> list[str]:
+    """A few violations of each guarantee."""
+    rows = {
+        name: replace(row, violations=row.violations[:_MAX_VIOLATIONS]) for name, row in verdict.rows.items()
+    }
+    return Verdict(rows).violations
+
+
 def closing_line(outcome: Outcome) -> str:
-    """The result in one line."""
+    """The result in one line, followed by the first violations."""
     injections = outcome.injections
     about = (
         f"seed {outcome.options.seed}, {len(injections)} faults,"
         f" {sum(one.failover_seconds is not None for one in injections)} router failovers,"
-        f" {outcome.published:,} messages,"
+        f" {_published(outcome):,} messages,"
         f" {sum(one.acknowledged_offline for one in injections):,} acknowledged offline"
     )
     if outcome.holds:
-        delivered = sum(verdict.delivered for verdict in outcome.verdicts)
+        delivered = sum(len(session.arrivals) for session in outcome.history.sessions)
         return f"PASSED ({about}): {delivered:,} deliveries, no violations."
-    first = "; ".join(outcome.violations[:_MAX_VIOLATIONS])
-    return f"FAILED ({about}) with {len(outcome.violations):,} violations: {first}."
+    heading = f"FAILED ({about}) with {len(outcome.violations):,} violations:"
+    return "\n  ".join([heading, *outcome.problems, *first_violations(outcome.verdict)])
+
+
+def _published(outcome: Outcome) -> int:
+    return sum(map(len, outcome.history.published.values()))
 
 
 def as_json(outcome: Outcome) -> dict[str, Any]:
@@ -102,20 +100,12 @@ def as_json(outcome: Outcome) -> dict[str, Any]:
         "options": asdict(outcome.options),
         "faults": dict(Counter(sorted(map(str, outcome.injections)))),
         "injections": [asdict(injection) for injection in outcome.injections],
-        "published": outcome.published,
-        "violations": list(outcome.violations),
-        "subscribers": {
-            verdict.name: {
-                "expected": verdict.expected,
-                "delivered": verdict.delivered,
-                "again": verdict.again,
-                "overtaken": verdict.overtaken,
-                **{kind: verdict.count(kind) for kind in FINDING_KINDS},
-                "findings": [asdict(finding) for finding in verdict.findings[:_MAX_FINDINGS]],
-            }
-            for verdict in outcome.verdicts
+        "published": _published(outcome),
+        "guarantees": {
+            guarantee: {"checked": row.checked, "excused": row.excused, "violations": len(row.violations)}
+            for guarantee, row in outcome.verdict.rows.items()
         },
-        "visits": {name: [asdict(visit) for visit in visits] for name, visits in outcome.visits.items()},
+        "violations": outcome.violations,
     }
 
 
@@ -123,3 +113,13 @@ def write_report(outcome: Outcome, file: Path) -> None:
     """Write the JSON file, creating its folder."""
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps(as_json(outcome), indent=1, ensure_ascii=False) + "\n")
+
+
+def write_history(history: History, file: Path) -> None:
+    """Save a history as JSON, with `Infinity` for what never happened."""
+    file.write_text(json.dumps(asdict(history)))
+
+
+def read_history(file: Path) -> History:
+    """Load what `write_history` saved. Raises `ValueError` for anything else."""
+    return TypeAdapter(History).validate_python(json.loads(file.read_text()))

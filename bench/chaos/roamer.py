@@ -1,25 +1,29 @@
-"""A client that keeps reconnecting, taking its session from node to node."""
+"""A client that keeps reconnecting, taking its session from node to node, and records what happens to it."""
 
 from __future__ import annotations
 
 import asyncio
-from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from itertools import pairwise
-from typing import Any, ClassVar
+from functools import partial
+from typing import Any
 
 from admin.demo.client import Client, ConnectionLostError, new_session
-from admin.stack.gateway import MqttAddress
 from bench.chaos.context import RunContext
-from bench.chaos.plan import WILLS
+from bench.chaos.history import (
+    ABANDONED,
+    CLOSED,
+    DISCONNECTED,
+    DROPPED,
+    Arrival,
+    Connection,
+    Message,
+    Session,
+)
+from bench.chaos.plan import V5, WILLS, ClientPlan
 from edge.mqtt.packets import Connect, Publish, Will
 from edge.mqtt.properties import NO_PROPERTIES, Properties
-from edge.mqtt.protocol import ProtocolVersion
 
-CLOSED = "closed by the gateway or a keep-alive timeout"
-_DROPPED, _DISCONNECTED, _ABANDONED = "dropped", "disconnected", "abandoned"
 _TIMEOUT = 8.0
 """Seconds to wait for CONNACK or SUBACK before trying another node."""
 _ROUND_TRIPS = 20
@@ -28,62 +32,30 @@ _SESSION_EXPIRY = 86_400  # seconds; longer than any run
 _RETRY_SECONDS = 0.3
 
 
-@dataclass
-class Visit:
-    """One accepted connection."""
+class Roamer:
+    """Keeps one client id connected most of the time."""
 
-    number: int
-    """Counts the client's connection attempts."""
-    gateway: str
-    began_at: float
-    session_present: bool
-    ended_at: float | None = None
-    end: str = ""
-    """How it ended."""
-
-
-def role_changes(visits: Sequence[Visit]) -> int:
-    """How often a client moved from an edge to a combined gateway, or back."""
-    return sum(_is_edge(left.gateway) != _is_edge(right.gateway) for left, right in pairwise(visits))
-
-
-def _is_edge(node: str) -> bool:
-    return node.startswith("edge")
-
-
-class Roamer(ABC):
-    """Keeps one client id connected most of the time; to its `home` only, if it has one."""
-
-    ONLINE_SECONDS: ClassVar[tuple[float, float]]
-    OFFLINE_SECONDS: ClassVar[tuple[float, float]]
-
-    def __init__(
-        self,
-        context: RunContext,
-        name: str,
-        version: ProtocolVersion,
-        *,
-        is_persistent: bool,
-        home: str | None = None,
-    ) -> None:
-        self.name = name
-        self.can_roam = home is None
+    def __init__(self, context: RunContext, plan: ClientPlan) -> None:
+        self.plan = plan
+        self.name = plan.name
         self.node = ""
         """Of the current connection or attempt."""
-        self.visits: list[Visit] = []
-        self.abandoned: list[Client] = []
-        """Connections left open without being read. The broker must close them (I7)."""
+        self.visits: list[Connection] = []
+        """The accepted connections."""
         self.client: Client | None = None
         """The current connection, once it is prepared."""
         self._context = context
         self._timeline = context.timeline
-        self._addresses = context.deployment.addresses(home)
-        self._version = version
-        self._choice = context.options.random(name)
-        self._is_persistent = is_persistent
+        self._history = context.history
+        self._choice = context.options.random(plan.name)
         self._attempts = 0
-        self._session = new_session()
+        self._session = Session(plan.name, plan.is_persistent)
+        self._flows = new_session()
+        self._latest: Client | None = None
+        self._abandoned: list[Client] = []
         self._moving = asyncio.Event()
+        if plan.has_will:
+            self._history.wills[f"{WILLS}/{plan.name}"] = []
 
     @property
     def is_ready(self) -> bool:
@@ -91,21 +63,24 @@ class Roamer(ABC):
         return self.client is not None and not self._moving.is_set()
 
     @property
-    @abstractmethod
     def is_drained(self) -> bool:
-        """Whether it waits for no message or acknowledgement."""
+        """Whether it waits for no acknowledgement or PUBREL."""
+        return True
 
     async def roam(self) -> None:
         """Connect, stay for a while and leave, until cancelled."""
         while True:
             client = self.client = await self._connect_anywhere()
             self._moving.clear()
-            await self._stay(client)
+            async with asyncio.TaskGroup() as group:
+                working = group.create_task(self._work(client))
+                await self._stay(client)
+                working.cancel()
             self.client = None
-            self._ended(await self._leave(client))
-            if not self._moving.is_set() and self.visits[-1].end != _ABANDONED:
+            await self._leave(client)
+            if not self._moving.is_set() and self.visits[-1].end != ABANDONED and self._context.is_roaming:
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(self._choice.uniform(*self.OFFLINE_SECONDS)):
+                    async with asyncio.timeout(self._choice.uniform(*self.plan.offline)):
                         await self._context.draining.wait()
 
     def move(self) -> None:
@@ -113,19 +88,16 @@ class Roamer(ABC):
         self._moving.set()
 
     def close(self) -> None:
-        """Drop all connections."""
-        for client in self.abandoned:
+        """Drop all connections, without recording that."""
+        for client in filter(None, (*self._abandoned, self._latest)):
+            client.ended.cancel()
             client.drop()
-        if self.client:
-            self.client.drop()
 
-    @abstractmethod
     async def _prepare(self, client: Client, session_present: bool) -> None:
         """Called after each CONNACK. May raise `ConnectionLostError`."""
 
-    @abstractmethod
-    def _receive(self, packet: Publish) -> None:
-        """Called with each delivery."""
+    async def _work(self, client: Client) -> None:
+        """Called after `_prepare`, and cancelled when the client leaves."""
 
     @property
     def _label(self) -> str:
@@ -134,75 +106,98 @@ class Roamer(ABC):
     def _record(self, event: str) -> None:
         self._timeline.record(f"{self._label} {event}")
 
+    def _receive(self, packet: Publish) -> None:
+        record_arrival(self._context, self._session, self._label, packet)
+        if self.plan.pause is None or self._context.draining.is_set():
+            return
+        if self._latest and (pause := max(self.plan.pause, self._context.least_pause)):
+            self._latest.pause_reading()  # The next message waits in the socket, unacknowledged.
+            asyncio.get_running_loop().call_later(pause, self._latest.resume_reading)
+
     def _ended(self, how: str) -> None:
-        self.visits[-1].ended_at, self.visits[-1].end = self._timeline.now(), how
+        connection = self._session.connections[-1]
+        connection.ended_at, connection.end = self._timeline.now(), how
         self._record(how)
 
-    def _destinations(self) -> Sequence[MqttAddress]:
-        unvisited = self._context.deployment.spools.keys() - {visit.gateway for visit in self.visits}
-        if spooling := [address for address in self._addresses if address.node in unvisited]:
+    def _closed(self, connection: Connection, label: str, ended: asyncio.Future[int | None]) -> None:
+        if not ended.cancelled():
+            connection.closed_at = self._timeline.now()
+            if connection.end == ABANDONED:
+                self._timeline.record(f"{label} closed after being abandoned")
+
+    def _destinations(self) -> Sequence[str]:
+        if self.plan.home:
+            return [self.plan.home]
+        nodes, visited = self._history.nodes, {visit.node for visit in self.visits}
+        # An edge that spools QoS 2 requires that its clients use no other node.
+        names = [name for name, node in nodes.items() if 2 not in node.spools]
+        if spooling := [name for name in names if nodes[name].spools and name not in visited]:
             return spooling
         if not (self._moving.is_set() and self.visits):
-            return self._addresses
-        last = self.visits[-1].gateway
-        others = [address for address in self._addresses if address.node != last] or self._addresses
+            return names
+        last = self.visits[-1].node
+        others = [name for name in names if name != last] or names
         if not self._context.draining.is_set():
             return others
-        return [address for address in others if _is_edge(address.node) != _is_edge(last)] or others
+        return [name for name in others if nodes[name].is_edge != nodes[last].is_edge] or others
 
     async def _connect_anywhere(self) -> Client:
         while True:
             try:
                 return await self._connect(self._choice.choice(self._destinations()))
             except (ConnectionLostError, OSError) as error:
-                self._record(f"failed: {error!r}")
+                self._ended(f"failed: {error!r}")
                 await asyncio.sleep(_RETRY_SECONDS)
 
-    async def _connect(self, address: MqttAddress) -> Client:
-        self.node = address.node
-        self._attempts += 1
-        self._record("CONNECT")
-        client = await self._open(address)
-        self._session = client.session
-        present = client.connected.result().session_present
+    async def _connect(self, node: str) -> Client:
+        connection = self._begin(node)
+        client = await self._open(connection)
+        self._flows = client.session
+        connection.accepted_at = self._timeline.now()
+        present = connection.session_present = client.connected.result().session_present
         self._record(f"CONNACK session_present={present:d}")
-        # Before the traffic starts, a new session may so far exist only at a spooling edge.
-        if self._is_persistent and not present and any(self._context.published.values()):
-            self._timeline.violation(f"{self.name} lost its session at {self.node}")
-        self.visits.append(Visit(self._attempts, self.node, self._timeline.now(), present))
+        self.visits.append(connection)
         try:
             async with asyncio.timeout(self._timeout()):
                 await self._prepare(client, present)
         except BaseException:
             client.drop()
-            self._ended("dropped before SUBACK")
             raise
         return client
 
-    def _timeout(self) -> float:
-        return _TIMEOUT + _ROUND_TRIPS * self._context.deployment.round_trip
+    def _begin(self, node: str) -> Connection:
+        self.node = node
+        self._attempts += 1
+        connection = Connection(node, self._timeline.now())
+        if self.plan.has_will:
+            wills = self._history.wills[topic := f"{WILLS}/{self.name}"]
+            connection.will = Message(topic, len(wills), 2, connection.opened_at, [node])
+            wills.append(connection.will)
+        if self.plan.is_persistent and self._session.connections:
+            self._session.connections.append(connection)
+        else:
+            self._session = Session(self.name, self.plan.is_persistent, [connection])
+            self._history.sessions.append(self._session)
+        self._record(f"CONNECT will={connection.will}" if connection.will else "CONNECT")
+        return connection
 
-    async def _open(self, address: MqttAddress) -> Client:
-        has_expiry = self._version is ProtocolVersion.V5 and self._is_persistent
-        packet = Connect(
-            self.name,
-            self._version,
-            clean_start=not self._is_persistent,
-            keep_alive=self._choice.choice((0, 5)),  # Only some clients detect a frozen gateway.
-            will=None if self._context.options.is_roaming else Will(f"{WILLS}/{self.name}", b"", qos=1),
-            properties=Properties(session_expiry_interval=_SESSION_EXPIRY) if has_expiry else NO_PROPERTIES,
+    def _timeout(self) -> float:
+        return _TIMEOUT + _ROUND_TRIPS * self._context.round_trip
+
+    async def _open(self, connection: Connection) -> Client:
+        keep_alive = self._choice.choice((0, 5))  # Only some clients detect a frozen gateway.
+        packet, node = connect_packet(self.plan, keep_alive, connection.will), self._history.nodes[self.node]
+        loop = asyncio.get_running_loop()
+        client = self._latest = Client(
+            packet, self._receive, self._flows if self.plan.is_persistent else None
         )
-        loop, session = asyncio.get_running_loop(), self._session if self._is_persistent else None
-        _, client = await loop.create_connection(
-            lambda: Client(packet, self._receive, session), address.host, address.port
-        )
+        client.ended.add_done_callback(partial(self._closed, connection, self._label))
+        async with asyncio.timeout(self._timeout()):  # A lost host refuses no connection.
+            await loop.create_connection(lambda: client, node.host, node.port)
         # Cancelling the wait instead could miss a simultaneous CONNACK, and the messages resent after it.
         timeout = loop.call_later(self._timeout(), client.drop)
         try:
             await client.connected
-        except asyncio.CancelledError:
-            client.drop()
-            raise
         finally:
             timeout.cancel()
         return client
@@ -212,26 +207,55 @@ class Roamer(ABC):
         events: set[asyncio.Future[Any]] = {client.ended, moving}
         try:
             while True:
-                seconds = self._choice.uniform(*self.ONLINE_SECONDS)
+                seconds = self._choice.uniform(*self.plan.online)
                 done, _ = await asyncio.wait(events, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
                 if done or self._context.is_roaming:
                     return
         finally:
             moving.cancel()
 
-    async def _leave(self, client: Client) -> str:
+    async def _leave(self, client: Client) -> None:
         if client.ended.done():
             reason = client.ended.result()
-            return CLOSED if reason is None else f"{CLOSED} ({reason:#04x})"
-        how = self._choice.choice((_DROPPED, _DISCONNECTED, _ABANDONED))
-        if how == _ABANDONED:
+            self._ended(CLOSED if reason is None else f"{CLOSED} ({reason:#04x})")
+            return
+        self._ended(how := self._choice.choice((DROPPED, DISCONNECTED, ABANDONED)))
+        if how == ABANDONED:
             client.ignore()
-            self.abandoned.append(client)
-            closed = f"{self._label} closed after being abandoned"
-            client.ended.add_done_callback(lambda _: self._timeline.record(closed))
-        elif how == _DISCONNECTED:
+            self._abandoned.append(client)
+        elif how == DISCONNECTED:
             await client.disconnect()
         else:
             client.drop()
             await client.ended
-        return how
+
+
+def connect_packet(plan: ClientPlan, keep_alive: int = 0, will: Message | None = None) -> Connect:
+    """A client's CONNECT."""
+    properties = Properties(
+        session_expiry_interval=_SESSION_EXPIRY if plan.is_persistent else None,
+        receive_maximum=None if plan.pause is None else 1,
+    )
+    return Connect(
+        plan.name,
+        plan.version,
+        clean_start=not plan.is_persistent,
+        keep_alive=keep_alive,
+        will=Will(will.topic, will.payload, will.qos) if will else None,
+        properties=properties if plan.version is V5 else NO_PROPERTIES,
+    )
+
+
+def record_arrival(context: RunContext, session: Session, label: str, packet: Publish) -> None:
+    """Add a PUBLISH on a session's latest connection to the history and the timeline."""
+    message, now = context.history.identify(packet.topic, packet.payload), context.timeline.now()
+    context.timeline.record(
+        f"{label} received {message or (packet.topic, packet.payload)} id={packet.packet_id} qos={packet.qos}"
+        f" dup={packet.dup:d} retain={packet.retain:d}"
+    )
+    number, connection = message.number if message else -1, len(session.connections) - 1
+    session.arrivals.append(
+        Arrival(packet.topic, number, packet.qos, now, connection, packet.retain, packet.dup)
+    )
+    if message and not packet.retain:
+        message.delivered_at = min(message.delivered_at, now)

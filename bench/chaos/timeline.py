@@ -8,9 +8,6 @@ from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
-_SHOWN_IN_A_ROW = 10
-"""Violations printed between two announcements. One defect can cause thousands."""
-
 
 class Timeline:
     """Writes each event with the local time, as the components' logs do, and the run's time. Thread-safe."""
@@ -21,7 +18,6 @@ class Timeline:
         self._file = file.open("w", encoding="utf-8")
         self._lock = threading.Lock()
         self._show = show
-        self._in_a_row = 0
         self._began_at = time.monotonic()
 
     def now(self) -> float:
@@ -39,16 +35,12 @@ class Timeline:
 
     def announce(self, event: str) -> None:
         """Log an event and print it."""
-        self._in_a_row = 0
         self.record(event, is_shown=True)
 
     def violation(self, description: str) -> None:
-        """Log and print something that fails the run."""
+        """Log and print something that fails the run, whatever the verdict."""
         self.violations.append(description)
-        self._in_a_row += 1
-        self.record(
-            f"VIOLATION {len(self.violations)}: {description}", is_shown=self._in_a_row <= _SHOWN_IN_A_ROW
-        )
+        self.announce(f"VIOLATION: {description}")
 
     def close(self) -> None:
         """Close the file."""

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 
 from admin.demo.client import Client, ConnectionLostError
 from bench.chaos.context import RunContext
-from bench.chaos.messages import Message, number_of
+from bench.chaos.history import NEVER, Change, Message
 from bench.chaos.plan import PublisherPlan, SubscriberPlan
 from bench.chaos.roamer import Roamer
-from bench.chaos.verdict import Arrival, Finding, SessionCheck, SubscriberResult
 from edge.mqtt.inflight import Delivery
-from edge.mqtt.packets import Publish, Subscription
-from edge.mqtt.reason_codes import ReasonCode
+from edge.mqtt.packets import Subscription
+from edge.mqtt.reason_codes import FAILURE, ReasonCode
 
 _BURST = 2
 """All publishers send this many at the same moment. Evenly spread, they cause enough Kafka transactions to saturate
@@ -30,25 +29,25 @@ _ACCEPTED = (
 class Publisher(Roamer):
     """Publishes numbered messages, and resends the unacknowledged ones on its next connection."""
 
-    ONLINE_SECONDS = (10.0, 60.0)
-    OFFLINE_SECONDS = (0.0, 1.0)
+    plan: PublisherPlan
 
     def __init__(self, context: RunContext, plan: PublisherPlan) -> None:
-        super().__init__(context, plan.name, plan.version, is_persistent=True, home=plan.home)
-        self.plan = plan
-        self.in_flight: dict[asyncio.Future[int], Message] = {}
+        super().__init__(context, plan)
+        self._history.published.update({topic: [] for topic, _ in plan.topics})
+        self._retaining = context.options.random(f"{plan.name} retains")
+        self._in_flight: dict[asyncio.Future[int], Message] = {}
 
     @property
     def is_drained(self) -> bool:
         """Whether all its messages are acknowledged."""
-        return not self.in_flight
+        return not self._in_flight
 
     async def publish(self) -> None:
         """Publish on each topic in turn, until the final drain."""
         options, turn = self._context.options, 0
-        period = _BURST / options.rate
+        period = _BURST / (options.rate * self.plan.pace)
         while not self._context.draining.is_set():
-            for _ in range(min(_BURST, options.window - len(self.in_flight))):
+            for _ in range(min(_BURST, options.window - len(self._in_flight))):
                 turn += self.publish_next(*self.plan.topics[turn % len(self.plan.topics)])
             now = self._timeline.now()
             await asyncio.sleep((round(now / period) + 1) * period - now)
@@ -57,89 +56,87 @@ class Publisher(Roamer):
         """Publish a topic's next message; return False if there is no connection."""
         if self.client is None:
             return False
-        messages = self._context.published[topic]
-        message = Message(topic, len(messages), qos, self._timeline.now(), [self.node])
+        messages, delay = self._history.published[topic], self.plan.delay
+        # A topic with retained values begins with one.
+        retain = (self._retaining.random() if messages else 0) < self.plan.retained
+        message = Message(topic, len(messages), qos, self._timeline.now(), [self.node], retain, delay)
         try:
-            done = self.client.publish(topic, message.payload, qos)
+            done = self.client.publish(
+                f"$delayed/{delay}/{topic}" if delay else topic, message.payload, qos, retain
+            )
         except ConnectionLostError:
             return False
         messages.append(message)
-        self.in_flight[done] = message
-        *_, flow = self._session.outbound.unfinished()
-        self._record(f"sent {message} id={flow.packet_id}")
+        self._in_flight[done] = message
+        *_, flow = self._flows.outbound.unfinished()
+        self._record(f"sent {message} id={flow.packet_id} retain={retain:d}")
         done.add_done_callback(partial(self._acknowledged, flow))
         return True
 
     async def _prepare(self, client: Client, _session_present: bool) -> None:
         flows = {flow.message.tag: flow for flow in client.session.outbound.unfinished()}
-        for done, message in self.in_flight.items():
+        for done, message in self._in_flight.items():
             message.sent_through.append(self.node)
             if flow := flows.get(done):
                 self._record(
                     f"resent {message} id={flow.packet_id} {'PUBREL' if flow.is_released else 'PUBLISH'}"
                 )
 
-    def _receive(self, packet: Publish) -> None:
-        self._timeline.violation(f"{self.name} received {packet.topic!r} without a subscription")
-
     def _acknowledged(self, flow: Delivery, done: asyncio.Future[int]) -> None:
-        message, reason = self.in_flight.pop(done), done.result()
+        message, reason = self._in_flight.pop(done), done.result()
         node = message.sent_through[-1]
         self._record(f"completed {message} id={flow.packet_id} reason={reason:#04x}")
         if reason not in _ACCEPTED:
-            self._timeline.violation(f"{node} rejected {message} with reason {reason:#04x}")
+            message.rejection = reason
             return
         message.acknowledged_at = self._timeline.now()
-        if message.qos in self._context.deployment.spools.get(node, ()):
+        if message.qos in self._history.nodes[node].spools:
             message.spooled_by = node
 
 
 class Subscriber(Roamer):
-    """Has every delivery checked as it arrives."""
+    """Subscribes, and changes its subscriptions if its plan has changes."""
 
-    ONLINE_SECONDS = (2.0, 20.0)
-    OFFLINE_SECONDS = (0.0, 8.0)
-
-    def __init__(self, context: RunContext, plan: SubscriberPlan, topics: Mapping[str, int]) -> None:
-        super().__init__(context, plan.name, plan.version, is_persistent=plan.is_persistent)
-        self.plan = plan
-        self.verdict = SubscriberResult(plan.name)
-        self._new_check = partial(
-            SessionCheck, self.verdict, plan.wanted(topics), context.published, self._report
-        )
-        self.check = self._new_check()
-        """Of the current session."""
+    plan: SubscriberPlan
 
     @property
     def is_drained(self) -> bool:
-        """Whether all required messages and PUBRELs have arrived."""
-        return self.check.is_complete and not self._session.inbound
+        """Whether its last change is acknowledged, and all PUBRELs have arrived.
+
+        After a node's loss, an exchange whose subscription has ended is never completed.
+        """
+        may_stay_open = bool(self.plan.changes and self._history.failures)
+        return self._session.changes[-1].acknowledged_at < NEVER and (
+            may_stay_open or not self._flows.inbound
+        )
 
     async def _prepare(self, client: Client, session_present: bool) -> None:
-        if session_present and self.check.is_subscribed:
-            return
-        if not self.plan.is_persistent:
-            self.check = self._new_check()
-        granted = await client.subscribe(Subscription(self.plan.filter, self.plan.qos))
-        if granted != (self.plan.qos,):
-            raise ConnectionLostError(f"{self.name} was granted {granted}.")
-        self._record("SUBACK")
-        if not self.check.is_subscribed:
-            self.check.subscribed()
+        changes = self._session.changes
+        if not (session_present and changes):
+            await self._change(client, self.plan.filter, self.plan.qos)
+        elif changes[-1].acknowledged_at == NEVER:
+            await self._change(client, changes[-1].filter, changes[-1].qos)
 
-    def _receive(self, packet: Publish) -> None:
-        topic, published, now = packet.topic, self._context.published, self._timeline.now()
-        number = number_of(published, topic, packet.payload)
-        self._record(f"received {topic}#{number} id={packet.packet_id} qos={packet.qos} dup={packet.dup:d}")
-        if number < 0:
-            self._record(f"unknown payload {packet.payload!r}")
-        elif (message := published[topic][number]).delivered_at is None:
-            message.delivered_at = now
-        self.check.receive(Arrival(topic, number, packet.qos, now, self._attempts))
+    async def _work(self, client: Client) -> None:
+        with suppress(ConnectionLostError):
+            while self.plan.changes:
+                await asyncio.sleep(self._choice.uniform(*self.plan.between_changes))
+                if self._context.is_roaming:
+                    await self._change(client, *self._choice.choice(self.plan.changes))
 
-    def _report(self, finding: Finding) -> None:
-        description = f"{finding.topic}#{finding.number} is {finding.kind} for {self.name} at {self.node}"
-        if finding.number >= 0:
-            message = self._context.published[finding.topic][finding.number]
-            description += f" (sent at {message.sent_at:.1f} s through {', '.join(message.sent_through)})"
-        self._timeline.violation(description)
+    async def _change(self, client: Client, filter: str, qos: int | None) -> None:
+        change = Change(filter, qos, self._timeline.now())
+        self._session.changes.append(change)
+        if qos is None:
+            self._record(f"UNSUBSCRIBE {filter}")
+            reasons = await client.unsubscribe(filter)
+            is_accepted = all(reason < FAILURE for reason in reasons)
+        else:
+            self._record(f"SUBSCRIBE {filter} qos={qos}")
+            reasons = await client.subscribe(Subscription(filter, qos))
+            is_accepted = reasons == (qos,)
+        self._record(f"{'UNSUBACK' if qos is None else 'SUBACK'} {list(map(int, reasons))}")
+        if not is_accepted:
+            client.drop()
+            raise ConnectionLostError(f"{self.name} got {reasons} for {filter}.")
+        change.acknowledged_at = self._timeline.now()

@@ -26,5 +26,5 @@ async def test_clients_notice_only_a_delay_when_a_broker_freezes(secured_cluster
             Deployment(stack), Options(publishers=4), timeline, secured_cluster, [(1, STOP, 25)], warm_up=3
         ).run()
     assert outcome.holds, closing_line(outcome)
-    assert all(verdict.delivered for verdict in outcome.verdicts)
+    assert all(session.arrivals for session in outcome.history.sessions if session.changes)
     assert [log.name for log in tmp_path.glob("logs/*") if secured_cluster.password in log.read_text()] == []

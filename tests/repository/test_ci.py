@@ -16,6 +16,7 @@ REQUIRED = {
     "a Kafka kill": "tests/live/failures/test_recovery.py::test_a_kafka_kill",
     "a router failover": "tests/routing/test_job.py::test_failover",
     "a frozen broker of three": "tests/cluster/test_broker_failures.py",
+    "a chaos run": "tests/bench/chaos/test_run.py",
     "a slow Kafka": "tests/slow_kafka/",
     "Spark 3.5": "tests/library/test_platforms.py::test_the_library_works_on[3.5.7-classic]",
     "Spark Connect": "tests/library/test_platforms.py::test_the_library_works_on[4.2-connect]",

@@ -35,6 +35,12 @@ def test_no_fault_repeats_before_all_have_occurred():
         assert set(islice(faults, len(FAULTS))) == set(FAULTS)
 
 
+@pytest.mark.parametrize("first", [1, 4, 97])
+def test_five_short_runs_with_consecutive_seeds_meet_every_fault(first):
+    runs = [islice(schedule(Options(seed), TARGETS), 9) for seed in range(first, first + 5)]
+    assert {fault for run in runs for fault in run} == set(FAULTS)
+
+
 def test_a_seed_fixes_the_order():
     one, again, other = (list(islice(schedule(Options(seed), TARGETS), 24)) for seed in (1, 1, 2))
     assert one == again != other

@@ -12,6 +12,7 @@ from bench.chaos.components import Components
 from bench.chaos.context import RunContext, StuckError, until
 from bench.chaos.deployment import Deployment, targets_of
 from bench.chaos.faults import SLOW, STARVE
+from bench.chaos.history import NEVER, History
 from bench.chaos.injector import Injector
 from bench.chaos.plan import Options
 from bench.chaos.timeline import Timeline
@@ -46,17 +47,19 @@ async def inject(deployment, timeline, fault, delivers, patience=60):
     async def publish():
         while True:
             now = timeline.now()
-            messages.append(SimpleNamespace(sent_at=now, delivered_at=now if delivers() else None))
+            messages.append(SimpleNamespace(sent_at=now, delivered_at=now if delivers() else NEVER))
             await asyncio.sleep(0.001)
 
-    context = RunContext(deployment, Options(faults=[fault], timeout=patience), timeline, {"t": messages})
+    context = RunContext(Options(faults=[fault], timeout=patience), timeline, History({}, {"t": messages}))
     parts = Components(deployment.stack, timeline)
     parts.active_router = AsyncMock(return_value="router")
     publishing = asyncio.create_task(publish())
     try:
-        [injection] = [one async for one in Injector(context, parts, []).run()]
+        [injection] = [one async for one in Injector(context, deployment, parts, []).run()]
     finally:
         publishing.cancel()
+    [failure] = context.history.failures
+    assert (failure.component, failure.ended_at - failure.began_at) == (injection.component, injection.lasted)
     return injection
 
 
@@ -73,14 +76,16 @@ async def test_a_slow_kafka_delays_all_links_at_once_and_then_none(deployment, t
 
     injection = await inject(deployment, timeline, "kafka:slow", delivers)
     assert set(map(frozenset, seen)) == {frozenset([0.0]), frozenset([1.0])}
-    assert deployment.round_trip == 0
+    assert deployment.relays["gw1"].round_trip == 0
     assert "delivered meanwhile" in injection.effects
 
 
 async def test_a_broker_that_delivers_nothing_while_kafka_is_slow_fails(deployment, timeline):
     with pytest.raises(StuckError, match="while Kafka is slow"):
-        await inject(deployment, timeline, "kafka:slow", lambda: not deployment.round_trip, patience=0.1)
-    assert deployment.round_trip == 0
+        await inject(
+            deployment, timeline, "kafka:slow", lambda: not deployment.relays["gw1"].round_trip, patience=0.1
+        )
+    assert deployment.relays["gw1"].round_trip == 0
 
 
 async def test_a_starved_router_need_not_fail_over(deployment, timeline):

@@ -3,8 +3,8 @@
 import pytest
 from confluent_kafka import Producer
 
+from bench.chaos.history import Message
 from bench.chaos.kafka_dump import dump_kafka
-from bench.chaos.messages import Message
 
 
 def test_a_message_is_found_by_its_name(tmp_path):

@@ -1,41 +1,46 @@
-"""The clients of a run."""
-
-from __future__ import annotations
+"""The clients of a run are what the verdict assumes."""
 
 import re
 
-from bench.chaos.plan import GATEWAY_SETTINGS, V4, V5, publisher_plans, subscriber_plans, topics_of
+import pytest
+
+from bench.chaos.history import Node
+from bench.chaos.plan import GATEWAY_SETTINGS, V4, V5, Options, PublisherPlan, SubscriberPlan, client_plans
+from bench.chaos.verdict.subscriptions import covers
+
+PLANS = client_plans(Options(), {"edge1": Node("", 0, True, (1,))})
+TOPICS = {topic: qos for plan in PLANS if isinstance(plan, PublisherPlan) for topic, qos in plan.topics}
+SUBSCRIBERS = [plan for plan in PLANS if isinstance(plan, SubscriberPlan)]
+LASTING = [plan for plan in SUBSCRIBERS if plan.is_persistent and all(qos for _, qos in plan.changes)]
 
 
-def test_persistent_and_clean_sessions_subscribe_to_everything_at_both_qos() -> None:
-    topics = topics_of(publisher_plans(20))
-    for is_persistent in (True, False):
-        wanted = {
-            (topic, qos)
-            for plan in subscriber_plans()
-            if plan.is_persistent is is_persistent
-            for topic, qos in plan.wanted(topics).items()
-        }
-        assert {topic for topic, _ in wanted} == set(topics)
-        assert {qos for _, qos in wanted} == {1, 2}
+def test_every_topic_has_a_lasting_subscriber():
+    assert {topic for topic in TOPICS for plan in LASTING if covers(plan.filter, topic)} == set(TOPICS)
 
 
-def test_deliveries_have_the_lower_qos() -> None:
-    topics = topics_of(publisher_plans(20))
-    wanted = {plan.name: plan.wanted(topics) for plan in subscriber_plans()}
-    assert set(wanted["device-all"].values()) == {1}
-    assert wanted["device-exact"] == {"chaos/0/0/q2": 2}
+@pytest.mark.parametrize("is_persistent", [True, False])
+def test_persistent_and_clean_sessions_receive_every_qos(is_persistent):
+    plans = [plan for plan in SUBSCRIBERS if plan.is_persistent is is_persistent]
+    levels = {
+        min(plan.qos, qos) for plan in plans for topic, qos in TOPICS.items() if covers(plan.filter, topic)
+    }
+    assert levels == {0, 1, 2}
 
 
-def test_the_gateway_setting_selects_the_applications() -> None:
+def test_every_share_group_has_traffic_and_a_lasting_member_and_no_member_has_another_filter():
+    members = [plan for plan in SUBSCRIBERS if plan.filter.startswith("$share/")]
+    assert {plan.filter for plan in members} == {plan.filter for plan in members if plan in LASTING}
+    assert all(filter == plan.filter for plan in members for filter, _ in plan.changes)
+    assert all(any(covers(plan.filter, topic) for topic in TOPICS) for plan in members)
+
+
+def test_the_gateway_setting_selects_the_applications():
     is_application = re.compile(GATEWAY_SETTINGS["SLUICEMQ_APPLICATION_CLIENTS"]).fullmatch
-    applications = [plan for plan in subscriber_plans() if is_application(plan.name)]
+    applications = [plan for plan in PLANS if is_application(plan.name)]
     assert {plan.version for plan in applications} == {V4, V5}
-    assert {plan.qos for plan in applications} == {1, 2}
+    assert {plan.qos for plan in applications} == {0, 1, 2}
     assert all(plan.is_persistent for plan in applications)
-    assert not any(is_application(plan.name) for plan in publisher_plans(20))
 
 
-def test_client_ids_are_unique() -> None:
-    names = [plan.name for plan in publisher_plans(20)] + [plan.name for plan in subscriber_plans()]
-    assert len(set(names)) == len(names)
+def test_client_ids_are_unique():
+    assert len({plan.name for plan in PLANS}) == len(PLANS)

@@ -1,39 +1,49 @@
-"""A short run with a stalled gateway, an edge that is killed offline, and a router failover."""
+"""Short runs with every kind of client."""
 
 import json
-from contextlib import closing
+import subprocess
+import sys
 
 import pytest
 
-from admin.stack.embedded import StackOptions
-from bench.chaos.deployment import relayed_stack
-from bench.chaos.plan import GATEWAY_SETTINGS, Options
-from bench.chaos.report import closing_line, write_report
-from bench.chaos.roamer import role_changes
-from bench.chaos.run import Chaos
-from bench.chaos.timeline import Timeline
-
-pytestmark = [pytest.mark.long, pytest.mark.timeout(600, func_only=True)]
-
-OPTIONS = Options(faults=["gateway:stall", "spool:offline-kill", "router:kill"])
+pytestmark = [pytest.mark.system, pytest.mark.timeout(900, func_only=True)]
 
 
-async def test_a_short_run(tmp_path):
-    stack = StackOptions(
-        tmp_path / "data", edges=1, routers=2, batch_seconds=20, gateway_settings=GATEWAY_SETTINGS
+@pytest.fixture
+def chaos(tmp_path, monkeypatch, pytestconfig):
+    """Run the command with some faults, and return its report. A failed run's data stays in the test's folder."""
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+
+    def run(options, *faults):
+        report = tmp_path / "reports" / "chaos.json"
+        arguments = [*options.split(), *(f"--fault={fault}" for fault in faults), f"--out={report}"]
+        subprocess.run(
+            [sys.executable, "-m", "bench.chaos", *arguments], cwd=pytestconfig.rootpath, check=True
+        )
+        return json.loads(report.read_text())
+
+    return run
+
+
+def test_every_guarantee_holds_when_a_dispatcher_and_the_store_fail(chaos):
+    report = chaos(
+        "--gateways 2 --edges 1 --routers 1 --rate 1", "gateway:handover", "valkey:deny", "valkey:rollback"
     )
-    with (
-        closing(Timeline(tmp_path / "timeline.log", print)) as timeline,
-        relayed_stack(stack, timeline.announce) as deployment,
-    ):
-        outcome = await Chaos(deployment, OPTIONS, timeline).run()
-    assert outcome.holds, closing_line(outcome)
-    assert all(role_changes(visits) for name, visits in outcome.visits.items() if "resident" not in name)
-    assert sum(verdict.delivered for verdict in outcome.verdicts) > outcome.published > 200
+    handover, denial, rollback = report["injections"]
+    assert handover["successor"] not in ("", handover["component"])
+    assert "xadd" in denial["denied"]
+    assert rollback["bytes_lost"]
+    kinds = {"persistent", "clean", "shared", "changing filters", "delayed"}
+    assert kinds <= report["guarantees"]["No loss"]["checked"].keys()
 
-    report = tmp_path / "reports" / "chaos.json"
-    write_report(outcome, report)
-    stall, offline, failover = json.loads(report.read_text())["injections"]
+
+@pytest.mark.long
+def test_every_guarantee_and_a_backup_hold_when_nodes_and_the_router_fail(chaos):
+    faults = "gateway:stall", "spool:offline-kill", "router:kill", "gateway:remove"
+    report = chaos("--gateways 2 --edges 1 --backup", *faults)
+    stall, offline, failover, removal = report["injections"]
     assert stall["kafka_connections"]
     assert offline["acknowledged_offline"]
     assert failover["failover_seconds"]
+    assert removal["clients_moved"]
+    assert {"sessions", "retained", "shared"} <= report["guarantees"]["Backup"]["checked"].keys()

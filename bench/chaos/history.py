@@ -1,0 +1,205 @@
+"""What the clients of a run sent and received, and what failed meanwhile. Plain data, which judges nothing.
+
+Times are seconds since the run began, on the clients' one clock.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Container
+from dataclasses import dataclass, field
+
+NEVER = math.inf
+"""The time of what has not happened."""
+AFTERMATH = 10.0
+"""Seconds for which a failure counts after its end: a gateway is declared lost up to 9 s after its death."""
+CLOCK_ERROR = 1.0
+"""Seconds by which an edge can misjudge the cluster's time while Kafka is slow."""
+
+ROLES = GATEWAY, EDGE, ROUTER, SINK, KAFKA, STORE = "gateway", "edge", "router", "sink", "kafka", "store"
+DROPPED, DISCONNECTED, ABANDONED = "dropped", "disconnected", "abandoned"
+"""How a client ends a connection: with a TCP reset, with DISCONNECT, or by leaving it open and unread."""
+CLOSED = "closed by the gateway or a keep-alive timeout"
+
+_PAYLOAD_BYTES = 68
+
+
+@dataclass(frozen=True)
+class Node:
+    """Where clients can connect."""
+
+    host: str
+    port: int
+    is_edge: bool = False
+    spools: tuple[int, ...] = ()
+    """The QoS levels of persistent sessions that it acknowledges from its spool."""
+
+
+@dataclass(slots=True)
+class Message:
+    """One published message, or a will."""
+
+    topic: str
+    number: int
+    qos: int
+    sent_at: float
+    sent_through: list[str]
+    """The node of each connection that carried it: more than one if the publisher had to resend it."""
+    retain: bool = False
+    delay: int = 0
+    """The seconds after `$delayed/`; 0 for an ordinary message."""
+    acknowledged_at: float = NEVER
+    rejection: int | None = None
+    """The reason code of a negative acknowledgement."""
+    spooled_by: str | None = None
+    """The node that acknowledged it, if that one does so from its spool."""
+    delivered_at: float = NEVER
+    """When the first subscriber received it from the router, and not as a retained copy."""
+
+    def __str__(self) -> str:
+        return f"{self.topic}#{self.number}"
+
+    @property
+    def described(self) -> str:
+        """Its name and origin."""
+        return f"{self} (sent at {self.sent_at:.1f} s through {', '.join(self.sent_through)})"
+
+    @property
+    def payload(self) -> bytes:
+        """Contains the message's name, so that one search finds it in the timeline and in Kafka."""
+        return f" {self} ".encode().ljust(_PAYLOAD_BYTES, b".")
+
+    @property
+    def max_copies(self) -> int:
+        """How often the broker may publish it. A resent QoS 1 PUBLISH is a new message [MQTT-4.3.2-5]."""
+        return len(self.sent_through) if self.qos == 1 else 1
+
+    def precedes(self, other: Message) -> bool:
+        """Whether it must arrive before another message of its topic.
+
+        It need not if the publisher left it in a spool and moved on, or if two nodes' clocks decide which is due first.
+        """
+        if self.number >= other.number:
+            return False
+        if self.delay and self.acknowledged_at + CLOCK_ERROR > other.sent_at:
+            return False
+        return self.spooled_by is None or all(node == self.spooled_by for node in other.sent_through)
+
+
+@dataclass(slots=True)
+class Connection:
+    """A connection on which a CONNECT was sent."""
+
+    node: str
+    opened_at: float
+    accepted_at: float = NEVER
+    session_present: bool = False
+    ended_at: float = NEVER
+    """When the client stopped using it."""
+    end: str = ""
+    closed_at: float = NEVER
+    """When its socket closed. The broker has to close an abandoned one."""
+    will: Message | None = None
+
+
+@dataclass(slots=True)
+class Change:
+    """A SUBSCRIBE or UNSUBSCRIBE with one filter. A session has one in flight at most."""
+
+    filter: str
+    qos: int | None
+    """None unsubscribes."""
+    sent_at: float
+    acknowledged_at: float = NEVER
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """A PUBLISH that a client received, and acknowledged at once."""
+
+    topic: str
+    number: int
+    """-1 for a payload that nobody published."""
+    qos: int
+    at: float
+    connection: int
+    """An index into the session's connections."""
+    retain: bool = False
+    dup: bool = False
+
+
+@dataclass
+class Session:
+    """A persistent client's whole run, or one connection of a clean client. The lists are in the order of time."""
+
+    client: str
+    is_persistent: bool
+    connections: list[Connection] = field(default_factory=list)
+    changes: list[Change] = field(default_factory=list)
+    arrivals: list[Arrival] = field(default_factory=list)
+
+    @property
+    def ended_at(self) -> float:
+        """When the client left a clean session."""
+        return NEVER if self.is_persistent else self.connections[-1].ended_at
+
+    def receiver(self, arrival: Arrival) -> str:
+        """Who received a message, where and when."""
+        return f"{self.client}@{self.connections[arrival.connection].node} at {arrival.at:.1f} s"
+
+
+@dataclass
+class Failure:
+    """A time in which a component was down, slow or cut off."""
+
+    role: str
+    """One of `ROLES`. A `GATEWAY` includes a coordinator."""
+    component: str
+    began_at: float
+    ended_at: float = NEVER
+
+
+@dataclass
+class Backup:
+    """A backup beside the traffic."""
+
+    began_at: float
+    ended_at: float
+    restored: list[Session] = field(default_factory=list)
+    """What the persistent clients, and a new subscriber to the retained topics, found in the restored cluster."""
+
+
+@dataclass
+class History:
+    """Everything that a verdict is based on."""
+
+    nodes: dict[str, Node]
+    published: dict[str, list[Message]] = field(default_factory=dict)
+    """Each topic's messages, indexed by number."""
+    wills: dict[str, list[Message]] = field(default_factory=dict)
+    """The same for the wills of all CONNECTs."""
+    sessions: list[Session] = field(default_factory=list)
+    failures: list[Failure] = field(default_factory=list)
+    began_at: float = NEVER
+    """When every client had its session, and the traffic began."""
+    aborted_at: float = NEVER
+    """When the run was given up, if that was before the final wait for all messages."""
+    backup: Backup | None = None
+
+    def identify(self, topic: str, payload: bytes) -> Message | None:
+        """The message or will with exactly this topic and payload."""
+        digits = payload.partition(b"#")[2].partition(b" ")[0]
+        messages = self.published.get(topic) or self.wills.get(topic, [])
+        if digits.isdigit() and int(digits) < len(messages) and messages[int(digits)].payload == payload:
+            return messages[int(digits)]
+        return None
+
+    def failed(self, start: float, end: float, roles: Container[str], node: str = "") -> list[Failure]:
+        """The failures of these roles, and of this node, that reach into a period."""
+        return [
+            one
+            for one in self.failures
+            if (one.role in roles or one.component == node)
+            and one.began_at <= end
+            and start <= one.ended_at + AFTERMATH
+        ]

@@ -1,0 +1,111 @@
+"""What a session's subscriptions were at each time, as far as its client can know.
+
+A change takes effect at some time between its packet and the next acknowledgement for its filter.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cache
+from itertools import product
+from typing import NamedTuple
+
+from bench.chaos.history import NEVER, Arrival, Change, History, Message, Session
+from sluicemq.formats.topics import matches, parse_share
+
+UNSUBSCRIBED = -1
+"""In place of a QoS, and below all of them."""
+
+
+class Period(NamedTuple):
+    """From one time to another."""
+
+    start: float
+    end: float
+
+
+class Reception:
+    """One topic in one session."""
+
+    def __init__(
+        self, session: Session, messages: list[Message], changes: list[Change], arrivals: list[Arrival]
+    ) -> None:
+        self.session = session
+        self.messages = messages
+        self.changes = changes
+        """Of the filters that match."""
+        self.arrivals = arrivals
+        self.live = [arrival for arrival in arrivals if not arrival.retain]
+        """The arrivals that are not retained copies."""
+        self._times, self._levels = zip(*_possible_levels(changes), strict=True)
+
+    def levels(self, start: float, end: float) -> set[int]:
+        """Every highest QoS that the matching subscriptions may have had in a period, or `UNSUBSCRIBED`."""
+        first, last = bisect_right(self._times, start) - 1, bisect_right(self._times, end)
+        return set().union(*self._levels[first:last])
+
+    def held(self) -> list[Period]:
+        """When each matching subscription certainly existed."""
+        return held(self.changes, self.session.ended_at)
+
+
+def held(changes: Sequence[Change], end: float) -> list[Period]:
+    """From each SUBACK to the UNSUBSCRIBE, or else to `end`. A new QoS interrupts nothing [MQTT-3.8.4-4]."""
+    since: dict[str, float] = {}
+    periods = []
+    for change in changes:
+        if change.qos is None and change.filter in since:
+            periods.append(Period(since.pop(change.filter), change.sent_at))
+        elif change.qos is not None and change.acknowledged_at < NEVER:
+            since.setdefault(change.filter, change.acknowledged_at)
+    return periods + [Period(start, end) for start in since.values()]
+
+
+def _possible_levels(changes: Sequence[Change]) -> Iterator[tuple[float, set[int]]]:
+    possible: dict[str, set[int]] = defaultdict(lambda: {UNSUBSCRIBED})
+    yield -NEVER, {UNSUBSCRIBED}
+    for change in changes:
+        level = UNSUBSCRIBED if change.qos is None else change.qos
+        possible[change.filter].add(level)
+        yield change.sent_at, set(map(max, product(*possible.values())))
+        if change.acknowledged_at < NEVER:
+            possible[change.filter] = {level}
+            yield change.acknowledged_at, set(map(max, product(*possible.values())))
+
+
+@cache
+def covers(filter: str, topic: str) -> bool:
+    """Whether a filter, which may be shared, matches a topic."""
+    share = parse_share(filter)
+    return matches(share.filter if share else filter, topic)
+
+
+def receptions(history: History, session: Session) -> Iterator[Reception]:
+    """The published topics that a session has subscribed to or received."""
+    arrivals = defaultdict(list)
+    for arrival in session.arrivals:
+        if arrival.number >= 0:
+            arrivals[arrival.topic].append(arrival)
+    for topic, messages in history.published.items():
+        changes = [change for change in session.changes if covers(change.filter, topic)]
+        if messages and (changes or topic in arrivals):
+            yield Reception(session, messages, changes, arrivals[topic])
+
+
+def share_groups(history: History) -> dict[str, list[Session]]:
+    """By shared filter, the sessions of its members, which must have no other filter.
+
+    A group that only one client ever joins is left out, so the stricter rules of an ordinary subscription apply to it.
+    """
+    groups = defaultdict(list)
+    for session in history.sessions:
+        if session.changes and parse_share(session.changes[0].filter):
+            groups[session.changes[0].filter].append(session)
+    return {name: members for name, members in groups.items() if len({one.client for one in members}) > 1}
+
+
+def share_members(history: History) -> set[str]:
+    """The client ids in `share_groups`."""
+    return {session.client for members in share_groups(history).values() for session in members}
