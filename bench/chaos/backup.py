@@ -27,9 +27,9 @@ _FOLDER = "backup"
 _CONGESTED_PAUSE = 3.0
 """Seconds per message for the subscribers that can be slowed down, so that their queues outlast the backup."""
 _QUEUEING_SECONDS = 8.0
-_ROUND_TRIP = 0.05
+_ROUND_TRIP = 0.02
 """Added to the command's Kafka requests, so that this small cluster changes while it is read, as a large one does."""
-_BETWEEN_MOVES = (0.2, 1.0)
+_BETWEEN_MOVES = (0.5, 2.0)
 _POLL_SECONDS = 2.0
 
 

@@ -50,6 +50,8 @@ _KINDS = {
     "kafka": (KILL, STOP, STARVE, SLOW),
     "valkey": (KILL, STOP, ROLLBACK, DENY),
 }
+_LEADING = (HANDOVER, REMOVE, ROLLBACK, DENY)
+"""No other fault resembles these, so even a slow machine must reach them."""
 _ROLES = {"spool": EDGE, "spool-qos2": EDGE, "valkey": STORE}
 
 
@@ -138,7 +140,10 @@ def schedule(options: Options, targets: Mapping[str, Sequence[str]]) -> Iterator
         choice = options.random("schedule")
         # A short run has time for only a part of a round, so each seed has its own part first.
         own = faults[options.seed % SEEDS_FOR_ALL :: SEEDS_FOR_ALL]
-        parts = itertools.cycle((own, [fault for fault in faults if fault not in own]))
+        first = [fault for fault in own if fault.kind in _LEADING]
+        parts = itertools.cycle(
+            (first, [one for one in own if one not in first], [one for one in faults if one not in own])
+        )
         return (fault for part in parts for fault in choice.sample(part, len(part)))
     by_name = {str(fault): fault for fault in faults}
     try:

@@ -106,6 +106,7 @@ class Injector:
             injection.lasted = failure.ended_at - injection.at
             timeline.announce(f"  over after {injection.lasted:.1f} s. {injection.effects}".rstrip())
             yield injection
+            ends_at += timeline.now() - failure.ended_at  # The caller's time, as for a backup, is extra.
 
     async def _choose_component(self, fault: Fault) -> str:
         if fault.target == "router":

@@ -25,6 +25,7 @@ QOS_1_GROUP = f"$share/qos1/{_ROOT}/0/+/q1"
 """A share group of DEVICEs, whose dispatcher writes without transactions."""
 APPLICATIONS_FILTER = f"{_ROOT}/3/3/#"
 """The cluster needs `sluicemq share create` for it."""
+_LONG = (5.0, 60.0)  # seconds online, for clients whose reconnects would mostly add Kafka transactions
 _SLOW = 0.25  # seconds per message: about what a slow subscriber is sent, so its queue comes and goes
 
 
@@ -100,13 +101,13 @@ class SubscriberPlan(ClientPlan):
     _: KW_ONLY
     changes: tuple[tuple[str, int | None], ...] = ()
     """(filter, QoS) of the changes that it chooses from while connected; None unsubscribes."""
-    between_changes: tuple[float, float] = (2.0, 8.0)
+    between_changes: tuple[float, float] = (3.0, 15.0)
 
 
 def client_plans(options: Options, nodes: Mapping[str, Node]) -> list[ClientPlan]:
     """All clients of a run."""
     plans = [*_steady_subscribers(), *_publishers(options.publishers, nodes)]
-    witness = SubscriberPlan("device-wills", V5, f"{WILLS}/#", 2)
+    witness = SubscriberPlan("device-wills", V5, f"{WILLS}/#", 2, online=_LONG)
     if options.is_roaming:
         return [*plans, *_members(), *_changers(), *_retained_readers(), *_delayed(), *_with_wills(), witness]
     plans += [  # Groups of one member, which must get everything as long as it stays connected.
@@ -160,7 +161,7 @@ def _members() -> Iterator[ClientPlan]:
         ("member-qos2", f"$share/qos2/{_ROOT}/1/+/q2", 2, _SLOW * 2),
         (f"{_APPLICATION}member", f"$share/apps/{APPLICATIONS_FILTER}", 2, _SLOW * 4),
     ):
-        yield SubscriberPlan(f"{name}-0", V5, group, qos, pause=0.0, online=(5.0, 40.0))
+        yield SubscriberPlan(f"{name}-0", V5, group, qos, pause=0.0, online=_LONG)
         yield SubscriberPlan(
             f"{name}-1",
             V5,
@@ -172,7 +173,7 @@ def _members() -> Iterator[ClientPlan]:
             changes=_rejoining(group, qos),
         )
     group = f"$share/mixed/{_ROOT}/2/2/#"
-    yield SubscriberPlan("member-mixed-0", V4, group, 2)
+    yield SubscriberPlan("member-mixed-0", V4, group, 2, online=_LONG)
     for qos, version in ((1, V4), (2, V5)):
         yield SubscriberPlan(
             f"member-mixed-{qos}", version, group, qos, is_persistent=False, changes=_rejoining(group, qos)
@@ -197,10 +198,10 @@ def _changers() -> Iterator[ClientPlan]:
             kept,
             0,
             is_persistent=kind != "clean-",
-            online=(10.0, 40.0),
+            online=_LONG,
             offline=(0.0, 4.0),
             changes=changes,
-            between_changes=(0.1, 2.0),
+            between_changes=(0.1, 4.0),
         )
 
 
@@ -210,14 +211,12 @@ def _retained_readers() -> Iterator[ClientPlan]:
         "clean-state-slow", V5, state, 1, is_persistent=False, pause=_SLOW, changes=rejoining
     )
     yield SubscriberPlan("device-state-slow", V5, state, 1, pause=_SLOW, changes=rejoining)
-    yield SubscriberPlan(
-        f"{_APPLICATION}state", V4, state, 2, changes=((state, 2),), between_changes=(5.0, 15.0)
-    )
+    yield SubscriberPlan(f"{_APPLICATION}state", V4, state, 2, changes=((state, 2),), online=_LONG)
 
 
 def _delayed() -> Iterator[ClientPlan]:
     yield PublisherPlan("publisher-delayed", V5, (("later/q1", 1), ("later/q2", 2)), pace=0.25, delay=4)
-    yield SubscriberPlan("device-delayed", V5, "later/#", 2, pause=0.0)
+    yield SubscriberPlan("device-delayed", V5, "later/#", 2, online=_LONG, pause=0.0)
 
 
 def _with_wills() -> Iterator[ClientPlan]:
@@ -228,6 +227,6 @@ def _with_wills() -> Iterator[ClientPlan]:
             V5 if number % 2 else V4,
             is_persistent=number < 2,
             has_will=True,
-            online=(3.0, 30.0),
+            online=_LONG,
             offline=(0.0, 2.0),
         )

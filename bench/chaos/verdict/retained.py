@@ -37,7 +37,7 @@ def _check_read(
     current = next((one for one in reversed(values) if _is_stored(history, one, asked_at)), None)
     if current is None:
         return
-    is_new = reception.levels(before := nextafter(asked_at, 0), before) == {UNSUBSCRIBED}
+    is_new = _is_new(reception, subscribe)
     later = (one.at for one in reception.live if messages[one.number].sent_at > subscribe.acknowledged_at)
     due_at = next(later, NEVER) if is_new else NEVER
     arrived = [messages[one.number] for one in reception.arrivals if asked_at < one.at <= due_at]
@@ -58,6 +58,19 @@ def _check_read(
         )
 
 
+def _is_new(reception: Reception, subscribe: Change) -> bool:
+    before = nextafter(subscribe.sent_at, 0)
+    return reception.levels(before, before) == {UNSUBSCRIBED}
+
+
+def _has_resubscribed(reception: Reception, start: float, end: float) -> bool:
+    """Whether a persistent session subscribed in a period to a topic that it already had."""
+    return reception.session.is_persistent and any(
+        one.qos and one.sent_at < end and start < one.acknowledged_at and not _is_new(reception, one)
+        for one in reception.changes
+    )
+
+
 def _is_stored(history: History, value: Message, at: float) -> bool:
     """A spooling edge that is cut off from the coordinators acknowledges a value before they have it."""
     return value.acknowledged_at < at and not (
@@ -68,18 +81,23 @@ def _is_stored(history: History, value: Message, at: float) -> bool:
 
 def _check_progress(reception: Reception) -> Iterator[Case]:
     case, receiver = Case(Guarantee.RETAINED, "values in order"), reception.session.receiver
-    newest: dict[tuple[int, bool], Message] = {}
+    newest: dict[tuple[int, bool], Arrival] = {}
     for arrival in reception.arrivals:
         message = reception.messages[arrival.number]
         if not message.retain:
             if arrival.retain:
                 yield case.violated(f"{message.described} had no RETAIN, but has it for {receiver(arrival)}")
             continue
-        before = newest.get(order := (arrival.connection, arrival.qos > 0), message)
+        leader = newest.get(order := (arrival.connection, arrival.qos > 0), arrival)
+        before = reception.messages[leader.number]
         if message.number >= before.number:
-            newest[order] = message
+            newest[order] = arrival
             yield case
         elif may_replace(message, before):
             yield case.excused(LATE_PUBLISH)
+        elif (
+            leader.retain and not arrival.retain and _has_resubscribed(reception, message.sent_at, leader.at)
+        ):
+            yield case.excused("copy ahead of a persistent session's live messages")
         else:
             yield case.violated(f"the value {message.described} follows {before} for {receiver(arrival)}")

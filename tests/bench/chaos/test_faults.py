@@ -37,8 +37,10 @@ def test_no_fault_repeats_before_all_have_occurred():
 
 @pytest.mark.parametrize("first", [1, 4, 97])
 def test_five_short_runs_with_consecutive_seeds_meet_every_fault(first):
-    runs = [islice(schedule(Options(seed), TARGETS), 9) for seed in range(first, first + 5)]
+    runs = [list(islice(schedule(Options(seed), TARGETS), 9)) for seed in range(first, first + 5)]
     assert {fault for run in runs for fault in run} == set(FAULTS)
+    leading = {"gateway:handover", "gateway:remove", "edge:remove", "valkey:rollback", "valkey:deny"}
+    assert leading <= {str(fault) for run in runs for fault in run[:2]}
 
 
 def test_a_seed_fixes_the_order():

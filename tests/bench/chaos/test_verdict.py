@@ -332,6 +332,15 @@ class TestRetained:
         run.client().receive(0, 1, 2, 3, 4).receive(0, retain=True)
         assert run.found() == ([] if is_resent else [(RETAINED, 0)])
 
+    @pytest.mark.parametrize(("is_persistent", "is_repeated"), [(True, True), (True, False), (False, True)])
+    def test_a_copy_overtakes_live_values_only_on_a_persistent_sessions_repeated_subscribe(
+        self, is_persistent, is_repeated
+    ):
+        run = Run(retained=(0, 1))
+        client = run.client("t" if is_repeated else "other", is_persistent=is_persistent)
+        client.change("t", 2, 250).receive(1, retain=True).receive(0, 1, 2, 3, 4)
+        assert run.found() == ([] if is_persistent and is_repeated else [(RETAINED, 0)])
+
     def test_only_an_edge_that_is_cut_off_acknowledges_a_value_early(self):
         run = Run(retained=(0, 1))
         run.spool(1)
